@@ -12,6 +12,8 @@ use nix8s_core::config::input::DocumentPart;
 use nix8s_core::config::input::Source;
 use nix8s_core::doctor::node_program::NodePrograms;
 use nix8s_core::doctor::*;
+use nix8s_core::health::Checkup;
+use nix8s_core::health::assess_health;
 use nix8s_core::model::Cluster;
 use nix8s_core::model::MachineName;
 use nix8s_core::model::hardware::Hardware;
@@ -69,6 +71,15 @@ fn probed(reach: SshReachability) -> ProbeResult {
 fn well(cluster: &Cluster) -> Facts {
     let number = |parts: &[u32]| ProgramSeen::There(Some(ProgramVersion(parts.to_vec())));
     let knocks = list_endpoints_to_try(cluster);
+    // The problems of members are tested in health.rs.
+    let checkup = Checkup {
+        at: at(),
+        machines: BTreeMap::new(),
+        api: Ok(Default::default()),
+        silent_server: None,
+        newest_backup: None,
+        backup_attempt: None,
+    };
     Facts {
         needs: Ok(BTreeMap::new()),
         at: at(),
@@ -106,6 +117,7 @@ fn well(cluster: &Cluster) -> Facts {
         kubeconfig: Ok(KubeconfigSeen::Works),
         certificate: Some("2026-12-31T00:00:00Z".parse().unwrap()),
         history: History { initialized: Some(at()), ..History::default() },
+        health: assess_health(cluster, &History::default(), &checkup),
     }
 }
 
@@ -390,24 +402,6 @@ fn a_kubeconfig_that_does_not_work_is_a_finding() {
         ]
         .join("\n")
     );
-}
-
-#[test]
-fn certificates_and_their_authority_are_reported_before_they_expire() {
-    let with = |certificates: &str, authority: &str| {
-        let day = |day: &str| Some(format!("{day}T00:00:00Z").parse().unwrap());
-        wrong(|facts| {
-            let probe = facts.machines.get_mut(&name("prod-cp1")).unwrap().seen.probe.as_mut().unwrap();
-            (probe.certificates_end, probe.authority_end) = (day(certificates), day(authority));
-        })
-    };
-    assert_eq!(with("2026-02-15", "2027-02-01"), "");
-    let kubelet = wrong(|facts| {
-        facts.machines.get_mut(&name("prod-w1")).unwrap().seen.probe.as_mut().unwrap().kubelet_end =
-            Some(at());
-    });
-    assert!(kubelet.starts_with("certs problem: certificates of prod-w1 expired on 2026-01-01"), "{kubelet}");
-    assert_snapshot!([with("2026-01-20", "2026-12-01"), with("2025-12-31", "2025-12-31")].join("\n"));
 }
 
 #[test]

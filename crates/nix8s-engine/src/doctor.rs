@@ -27,6 +27,8 @@ use nix8s_core::tool::secrets;
 use nix8s_core::tool::ssh::remote::NOT_FOUND;
 use nix8s_core::tool::version;
 
+use crate::health::THOROUGH_PATIENCE;
+use crate::health::check_health;
 use crate::kubeconfig;
 use crate::observe::build_platforms;
 use crate::observe::list_observed_machines;
@@ -75,6 +77,7 @@ pub async fn gather_facts(world: &World, history: History, here: LocalFacts) -> 
         build_platforms::inspect_build_platforms(world),
     )
     .await;
+    let health = check_health(world, &history, THOROUGH_PATIENCE, None).await;
     let kept = world.ports.store.read(layout::KUBECONFIG).ok().flatten();
     let certificate =
         kept.and_then(|bytes| kubeconfig::read_certificate_expiry(std::str::from_utf8(&bytes).ok()?));
@@ -94,6 +97,7 @@ pub async fn gather_facts(world: &World, history: History, here: LocalFacts) -> 
         knocked,
         kubeconfig: works,
         certificate,
+        health,
         history,
     }
 }

@@ -5,6 +5,7 @@ pub mod converge;
 pub mod doctor;
 pub mod ending;
 pub mod execute;
+pub mod health;
 pub mod hold;
 mod initrd;
 pub mod kubeconfig;

@@ -49,6 +49,8 @@ pub struct World {
     pub flake: String,
     /// Nix's answer if the flake could not be read when the run began. That answer replaces every evaluation.
     pub flake_failure: Option<Output>,
+    /// Whether observations leave out everything that needs Nix or Helm, as those of a task do.
+    pub(crate) skips_systems: bool,
     /// The user's approval.
     pub approval: Approval,
     /// The id of this run.
@@ -83,6 +85,7 @@ impl World {
             supplies: Supplies::default(),
             saved_plan: None,
             flake_failure: None,
+            skips_systems: false,
             membership,
             objects,
         })

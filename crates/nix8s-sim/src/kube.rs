@@ -10,6 +10,7 @@ use nix8s_core::state::observed::Cordon;
 use nix8s_core::state::observed::ObservedApi;
 use nix8s_core::state::observed::ObservedNode;
 use nix8s_core::state::observed::PAUSED_ANNOTATION;
+use nix8s_core::state::vitals::ApiVitals;
 use nix8s_engine::port::EvictionOutcome;
 use nix8s_engine::port::Kube;
 use nix8s_engine::port::KubeError;
@@ -89,6 +90,10 @@ impl Kube for SimKube {
             Ok(ObservedApi { nodes, platforms, kubeadm, endpoint, ..ObservedApi::default() })
         })
         .await
+    }
+
+    async fn read_vitals(&self, _server: Option<&str>) -> Result<ApiVitals, KubeError> {
+        self.shared.with_world(|w| crate::exec::vitals::read_api_vitals(w))
     }
 
     // The Lease takes no time and draws no random numbers, so that its renewals do not change the course of a seed.

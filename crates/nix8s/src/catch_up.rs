@@ -18,7 +18,6 @@ use crate::context::known_clusters::RecordedMachine;
 use crate::context::owner;
 use crate::context::project;
 use crate::context::state_dir;
-use crate::context::systems;
 use crate::context::vm_records;
 use crate::error::CliError;
 use crate::error::ErrorKind;
@@ -75,10 +74,6 @@ fn observe_cluster(cx: &Cx<'_>, cluster: &Arc<Cluster>, open: &OpenCluster<'_>) 
     }
     let Some(locked) = OpenCluster::try_lock(cx, cluster, "status")? else { return Ok(()) };
     cx.out.print_message(&format!("Reading the state of {} from its machines.", cluster.name));
-    // Without Nix, everything but the wanted systems is still known.
-    if let Err(error) = systems::prepare_systems(cx, cluster, &*state_dir::open_to_read(cx, &cluster.name)?) {
-        cx.out.print_warning(&error.to_string());
-    }
     locked.record_overview()
 }
 

@@ -5,24 +5,27 @@ use jiff::Timestamp;
 use super::Check;
 use super::Facts;
 use super::Finding;
+use crate::health::ProblemKind;
 use crate::model::Cluster;
-use crate::model::MachineName;
-use crate::secret::authority::certificate::AUTHORITY_WARNING;
-use crate::secret::authority::certificate::RENEWAL_MARGIN;
 
-/// Reports the expiry of the CA, and of the certificate that expires first. Machines that report no certificates are skipped.
+/// Reports when the CA and the first certificate expire, unless the health record has a problem about that.
 pub fn check_expiry(cluster: &Cluster, facts: &Facts) -> Vec<Finding> {
-    let probes =
-        || facts.machines.iter().filter_map(|(name, probed)| Some((name, probed.seen.probe.as_ref()?)));
-    let first = probes().filter_map(|(name, probe)| Some((probe.first_expiry(facts.at)?, name))).min();
-    let first = first.map(|(end, name)| examine_certificate(name, end, facts.at));
-    let signer = probes().filter_map(|(_, probe)| probe.authority_end).min();
-    let former = probes()
-        .any(|(_, probe)| probe.trusts_former_authority)
-        .then(|| warn_about_former_authority(cluster));
+    let health = &facts.health;
+    let is_fine = |kind| !health.problems.iter().any(|problem| problem.kind == kind);
+    let format_date = |end: Timestamp| end.strftime("%Y-%m-%d").to_string();
+    let first =
+        health.machines.iter().filter_map(|(name, machine)| Some((machine.certificates_end?, name))).min();
+    let first = (first.filter(|_| is_fine(ProblemKind::CertificatesExpire)))
+        .map(|(end, name)| format!("the first certificate expires on {}, on {name}", format_date(end)));
+    let authority = (health.authority_end.filter(|_| is_fine(ProblemKind::AuthorityExpires)))
+        .map(|end| format!("the certificate authority expires on {}", format_date(end)));
+    let mut probes = facts.machines.values().filter_map(|probed| probed.seen.probe.as_ref());
+    let former =
+        probes.any(|probe| probe.trusts_former_authority).then(|| warn_about_former_authority(cluster));
     first
         .into_iter()
-        .chain(signer.map(|end| examine_authority(cluster, end, facts.at)))
+        .chain(authority)
+        .map(|text| Finding::ok(Check::Certificates, text))
         .chain(former)
         .collect()
 }
@@ -32,33 +35,4 @@ fn warn_about_former_authority(cluster: &Cluster) -> Finding {
     let advice =
         format!("When all users have new kubeconfigs, run `nix8s certs rotate {} --finish`.", cluster.name);
     Finding::warning(Check::Certificates, text, advice)
-}
-
-fn examine_certificate(machine: &MachineName, end: Timestamp, now: Timestamp) -> Finding {
-    let (check, advice) =
-        (Check::Certificates, "`nix8s apply` renews the certificates, one machine at a time.");
-    let date = end.strftime("%Y-%m-%d");
-    if end <= now {
-        return Finding::problem(check, format!("certificates of {machine} expired on {date}"), advice);
-    }
-    let text = format!("the first certificate expires on {date}, on {machine}");
-    if end < now + RENEWAL_MARGIN { Finding::warning(check, text, advice) } else { Finding::ok(check, text) }
-}
-
-fn examine_authority(cluster: &Cluster, end: Timestamp, now: Timestamp) -> Finding {
-    let (check, date) = (Check::Certificates, end.strftime("%Y-%m-%d"));
-    let by_hand = "https://kubernetes.io/docs/tasks/tls/manual-rotation-of-ca-certificates/";
-    if end <= now {
-        let text = format!("the certificate authority expired on {date}");
-        return Finding::problem(check, text, format!("Rotate the CA by hand: {by_hand}"));
-    }
-    let text = format!("the certificate authority expires on {date}");
-    if end >= now + AUTHORITY_WARNING {
-        return Finding::ok(check, text);
-    }
-    Finding::warning(
-        check,
-        text,
-        format!("Rotate the CA before then: `nix8s certs rotate {}`.", cluster.name),
-    )
 }

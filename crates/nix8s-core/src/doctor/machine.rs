@@ -10,6 +10,8 @@ use super::ProbeResult;
 use super::SpaceRequirement;
 use super::examine_free_space;
 use super::join_with_commas;
+use crate::health::silence::explain_silence;
+use crate::health::silence::format_address;
 use crate::model::Cluster;
 use crate::model::Machine;
 use crate::model::MachineName;
@@ -17,8 +19,6 @@ use crate::state::observed::DiskSpace;
 use crate::state::observed::Os;
 use crate::state::observed::Probe;
 use crate::state::observed::SshReachability;
-use crate::tool::ssh::find_connection_hint;
-use crate::tool::ssh::known_hosts;
 
 /// The free disk space that a machine needs in each directory.
 const SPACE_REQUIREMENTS: [SpaceRequirement; 4] = [
@@ -73,7 +73,6 @@ pub fn check_machine(cluster: &Cluster, name: &MachineName, probed: &ProbeResult
 }
 
 fn examine_ssh(name: &MachineName, machine: Option<&Machine>, probed: &ProbeResult) -> Finding {
-    let problem = |text: String, advice: String| Finding::problem(Check::Ssh, text, advice);
     let Some(machine) = machine else {
         let text =
             format!("{name} is no longer in the configuration, and {}", describe_reach(&probed.seen.reach));
@@ -85,67 +84,12 @@ fn examine_ssh(name: &MachineName, machine: Option<&Machine>, probed: &ProbeResu
             }
         };
     };
-    let host = machine.ssh.host.as_deref().unwrap_or("an unknown address");
-    let (port, user) = (machine.ssh.port, &machine.ssh.user);
-    let at = if port == 22 { host.to_owned() } else { format!("{host}, port {port}") };
-    let observation = format!("`nix8s ssh {name}` shows OpenSSH's error.");
-    match &probed.seen.reach {
-        SshReachability::Answered => {
-            let runs = probed.seen.probe.as_ref().map(|probe| describe_os(&probe.os)).unwrap_or_default();
-            Finding::ok(Check::Ssh, format!("{name} answers at {at}{runs}"))
-        }
-        SshReachability::Locked => problem(
-            format!("{name} waits for the key of its encrypted disk"),
-            "`nix8s apply` unlocks the disk.".to_owned(),
-        ),
-        SshReachability::Refused => problem(
-            format!("{name} is up, but nothing listens at {at}"),
-            format!(
-                "Start sshd on the machine, or set `ssh.port` to its port; a firewall may also refuse connections. {observation}"
-            ),
-        ),
-        SshReachability::TimedOut => {
-            let way = machine.ssh.jump.as_ref().map(|jump| format!(" via {jump}")).unwrap_or_default();
-            let why = probed.why.as_ref().map(|why| format!(": {why}")).unwrap_or_default();
-            problem(
-                format!("{name} does not answer at {at}{way}{why}"),
-                format!(
-                    "Check that the machine is on, that the address is correct, and that no firewall drops port {port}. {observation}"
-                ),
-            )
-        }
-        SshReachability::WrongKey { fingerprint } => problem(
-            format!("the SSH host key of {name} has changed to {fingerprint}"),
-            known_hosts::format_changed_key_hint(name, host, fingerprint),
-        ),
-        SshReachability::UnknownKey { fingerprint } => problem(
-            format!("the SSH host key of {name} is not known yet: its fingerprint is {fingerprint}"),
-            format!(
-                "Compare the key with the machine's screen. `nix8s apply` asks about all new keys at once; without a terminal, add `--accept-host-key {name}={fingerprint}`."
-            ),
-        ),
-        SshReachability::Denied { message, sudo } => {
-            if let Some(advice) = find_connection_hint(message) {
-                return problem(format!("{name} cannot be reached: {message}: {advice}"), observation);
-            }
-            let advice = if sudo.is_some() {
-                format!("Give {user} passwordless sudo (`NOPASSWD`), or set another `ssh.user`.")
-            } else {
-                format!(
-                    "Add your public key to the authorized keys of {user} on the machine, or set `ssh.keyFile`. {observation}"
-                )
-            };
-            problem(format!("{name} refuses the login of {user}: {message}"), advice)
-        }
-        SshReachability::Unknown if machine.ssh.host.is_none() => problem(
-            format!("{name} has no known address: `ip` is auto"),
-            "Set `ssh.host` until the address is discovered.".to_owned(),
-        ),
-        SshReachability::Unknown => {
-            let why = probed.why.as_deref().unwrap_or("the reason is not known");
-            problem(format!("{name} could not be checked: {why}"), observation)
-        }
+    if probed.seen.reach == SshReachability::Answered {
+        let runs = probed.seen.probe.as_ref().map(|probe| describe_os(&probe.os)).unwrap_or_default();
+        return Finding::ok(Check::Ssh, format!("{name} answers at {}{runs}", format_address(machine)));
     }
+    let (text, advice) = explain_silence(machine, &probed.seen.reach, probed.why.as_deref());
+    Finding::problem(Check::Ssh, text, advice)
 }
 
 fn describe_reach(reach: &SshReachability) -> &'static str {

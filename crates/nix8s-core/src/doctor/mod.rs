@@ -3,8 +3,8 @@
 mod api;
 mod build;
 mod certificates;
-mod etcd;
 mod hardware;
+mod health;
 mod machine;
 pub mod node_program;
 mod procedure;
@@ -19,6 +19,7 @@ use jiff::Timestamp;
 use schemars::JsonSchema;
 use serde::Serialize;
 
+use crate::health::Health;
 use crate::model::Cluster;
 use crate::model::MachineName;
 use crate::model::hardware::Needs;
@@ -32,6 +33,7 @@ use crate::state::observed::ObservedMachine;
 use crate::state::observed::Os;
 use crate::tool::nix::DownloadFailure;
 use crate::tool::reachability::Reachability;
+use crate::value::size::format_bytes;
 pub use api::list_endpoints_to_try;
 pub use hardware::list_machines_to_install;
 pub use program::Program;
@@ -68,6 +70,8 @@ pub struct Facts {
     pub kubeconfig: Result<KubeconfigSeen, String>,
     /// When the kubeconfig's client certificate expires; `None` if there is no readable certificate.
     pub certificate: Option<Timestamp>,
+    /// The health of the cluster's members.
+    pub health: Health,
     /// The cluster's history.
     pub history: History,
 }
@@ -178,6 +182,8 @@ pub enum Check {
     Etcd,
     /// The recipients and the destinations of backups.
     Backup,
+    /// Any other problem that `nix8s status` reports, such as a failed unit.
+    Health,
 }
 
 impl Check {
@@ -200,6 +206,7 @@ impl Check {
             Self::Procedure => "procedure",
             Self::Etcd => "etcd",
             Self::Backup => "backup",
+            Self::Health => "health",
         }
     }
 }
@@ -257,25 +264,13 @@ pub fn run_checks(cluster: &Cluster, facts: &Facts) -> Vec<Finding> {
     for (name, probed) in &facts.machines {
         findings.extend(machine::check_machine(cluster, name, probed));
     }
-    findings.extend(procedure::check_procedure(cluster, facts).or_else(|| etcd::check_etcd(cluster, facts)));
+    findings.extend(procedure::check_procedure(cluster, facts));
     findings.extend(hardware::check_hardware(cluster, facts));
     findings.extend(api::check_api_access(cluster, facts));
     findings.extend(certificates::check_expiry(cluster, facts));
     findings.extend(releases::check_releases(cluster, facts));
+    health::add_problems(&facts.health, &mut findings);
     findings
-}
-
-/// Formats a number of bytes for display.
-fn format_bytes(bytes: u64) -> String {
-    const UNITS: [(u64, &str); 3] = [(1 << 30, "GiB"), (1 << 20, "MiB"), (1 << 10, "KiB")];
-    match UNITS.iter().find(|(unit, _)| bytes >= *unit) {
-        // One decimal below 10.
-        Some((unit, name)) if bytes < 10 * unit => {
-            format!("{}.{} {name}", bytes / unit, bytes % unit * 10 / unit)
-        }
-        Some((unit, name)) => format!("{} {name}", bytes / unit),
-        None => format!("{bytes} bytes"),
-    }
 }
 
 /// The free disk space that a path needs.

@@ -27,6 +27,48 @@ const fn alert(
 
 const ALERTS: &[Alert] = &[
     alert(
+        "Nix8sMachineDown",
+        r#"nix8s_health_problem{kind=~"unreachable|cluster-unreachable",level!="notice"} > 0"#,
+        "1m",
+        "critical",
+        "the machine in the label `machine` does not answer, or no machine does: run `nix8s status`",
+    ),
+    alert(
+        "Nix8sQuorumLost",
+        r#"nix8s_etcd_quorum == 0 and ignoring(kind, level, machine) nix8s_health_problem{level!="notice"}"#,
+        "1m",
+        "critical",
+        "etcd has lost its quorum: `nix8s status` names the members that are down",
+    ),
+    alert(
+        "Nix8sApiDown",
+        r#"nix8s_api_up == 0 and ignoring(kind, level, machine) nix8s_health_problem{level!="notice"}"#,
+        "1m",
+        "critical",
+        "the service reaches no API server: `nix8s status` says why",
+    ),
+    alert(
+        "Nix8sUnhealthy",
+        r#"nix8s_health_problem{kind!~"unreachable|cluster-unreachable|quorum-lost|api-down|procedure-unfinished",level="critical"} > 0"#,
+        "2m",
+        "critical",
+        "a part of the cluster is down, as the labels `kind` and `machine` say: run `nix8s status`",
+    ),
+    alert(
+        "Nix8sAtRisk",
+        r#"nix8s_health_problem{kind!~"certificates-expire|authority-expires",level="warning"} > 0"#,
+        "15m",
+        "warning",
+        "the cluster works, but has a problem such as a nearly full disk or a failed unit: run `nix8s status`",
+    ),
+    alert(
+        "Nix8sHealthUnknown",
+        "time() - nix8s_last_health_timestamp_seconds > 600",
+        "5m",
+        "warning",
+        "the service has not checked the health for 15 minutes, for example because it is paused for another command",
+    ),
+    alert(
         "Nix8sNeedsYou",
         "nix8s_waits_for_a_person > 0",
         "1h",
@@ -104,6 +146,13 @@ const ALERTS: &[Alert] = &[
         "a bug in nix8s: a plan would have violated a safety rule, and was not applied",
     ),
     alert(
+        "Nix8sClusterUnhealthy",
+        r#"nix8s_cluster_unhealthy{reason="Unhealthy"} > 0"#,
+        "1m",
+        "critical",
+        "a cluster of the operator has a critical problem: see the condition `Healthy` of the KubernetesCluster",
+    ),
+    alert(
         "Nix8sClusterFailed",
         "nico_clusters_by_phase{phase=\"Failed\"} > 0",
         "15m",
@@ -146,6 +195,10 @@ const fn time_series_panel(title: &'static str, shows: &'static str, legend: &'s
 }
 
 const PANELS: &[Panel] = &[
+    stat_panel("Healthy", "nix8s_healthy{cluster=~\"$cluster\"}", "bool_yes_no"),
+    stat_panel("API answers", "nix8s_api_up{cluster=~\"$cluster\"}", "bool_yes_no"),
+    stat_panel("etcd has a quorum", "nix8s_etcd_quorum{cluster=~\"$cluster\"}", "bool_yes_no"),
+    stat_panel("Machines Ready", "nix8s_machines_by_status{cluster=~\"$cluster\",status=\"Ready\"}", "short"),
     stat_panel("As configured", "nix8s_converged{cluster=~\"$cluster\"}", "bool_yes_no"),
     stat_panel("Needs attention", "nix8s_waits_for_a_person{cluster=~\"$cluster\"}", "short"),
     stat_panel(
@@ -157,6 +210,16 @@ const PANELS: &[Panel] = &[
         "Certificates expire in",
         "(nix8s_certificates_end_timestamp_seconds{cluster=~\"$cluster\"} > 0) - time()",
         "s",
+    ),
+    time_series_panel(
+        "Health problems",
+        "nix8s_health_problem{cluster=~\"$cluster\"}",
+        "{{cluster}} {{kind}} {{machine}}",
+    ),
+    time_series_panel(
+        "Machines by status",
+        "nix8s_machines_by_status{cluster=~\"$cluster\"}",
+        "{{cluster}} {{status}}",
     ),
     time_series_panel(
         "Machines by stage",

@@ -1,6 +1,7 @@
 //! The status of a cluster: conditions, counts of ready machines, and a summary of the plan. The module `machine` builds the
 //! status of a machine.
 
+mod health;
 mod machine;
 mod procedure;
 
@@ -25,12 +26,14 @@ use super::kubernetes_cluster::Machines;
 use super::kubernetes_cluster::Phase;
 use super::kubernetes_cluster::PlanStatus;
 use super::ticket::Ticket;
+use crate::health::Health;
 use crate::planner::plan::Plan;
 use crate::planner::plan::Wait;
 use crate::state::effect::Cause;
 use crate::state::effect::Effect;
 use crate::state::effect::ResolvedBy;
 use crate::state::effect::Stage;
+pub use health::HEALTHY;
 pub use machine::MachineObservation;
 pub use machine::REACHABLE;
 pub use machine::build_machine_status;
@@ -47,6 +50,8 @@ pub struct ClusterObservation {
     pub plan: Option<Plan>,
     /// The stage of each machine at the last observation.
     pub stages: BTreeMap<String, Stage>,
+    /// The latest health record.
+    pub health: Option<Health>,
     /// The error that stops the operator, although the resources are valid.
     pub trouble: Option<String>,
     /// Whether there is a kubeconfig.
@@ -90,7 +95,7 @@ pub fn build_cluster_status(
     // Until the first observation, the previous status is the best that is known.
     if seen.plan.is_some() || before.control_plane.is_none() {
         let [control, data] =
-            [&claim.control_planes, &claim.workers].map(|chosen| count_ready_machines(chosen, &seen.stages));
+            [&claim.control_planes, &claim.workers].map(|chosen| count_ready_machines(chosen, seen));
         let short = |machines: &Machines| Some(format!("{}/{}", machines.ready, machines.total));
         (status.control_plane_ready, status.data_plane_ready) = (short(&control), short(&data));
         (status.control_plane, status.data_plane) = (Some(control), Some(data));
@@ -119,8 +124,10 @@ pub fn format_configuration_name(cluster: &str, machine: &str) -> String {
     format!("{cluster}-{machine}")
 }
 
-fn count_ready_machines(chosen: &ChosenMachines, stages: &BTreeMap<String, Stage>) -> Machines {
-    let is_ready = |name: &&String| stages.get(*name) == Some(&Stage::Ready);
+fn count_ready_machines(chosen: &ChosenMachines, seen: &ClusterObservation) -> Machines {
+    let is_ready = |name: &&String| {
+        seen.stages.get(*name) == Some(&Stage::Ready) && !health::is_known_as_unready(seen, name)
+    };
     let ready: Vec<String> = chosen.machines.iter().filter(is_ready).cloned().collect();
     let number = |count: usize| u32::try_from(count).unwrap_or(u32::MAX);
     Machines { ready: number(ready.len()), total: number(chosen.wanted), ready_machines: ready }
@@ -214,7 +221,8 @@ fn list_findings(
     ];
     let mut all = vec![
         assess_readiness(cluster, status, seen, [&control, &data]),
-        assess_availability(status, seen),
+        health::assess_availability(seen),
+        health::assess_health(seen),
         control,
         data,
         assess_up_to_date(seen),
@@ -267,6 +275,9 @@ fn assess_readiness(
     }
     if let Finding { status: Truth::True, reason, message, .. } = procedure::assess_procedure(cluster, seen) {
         return of(Truth::False, reason, message);
+    }
+    if let Some(message) = health::describe_outage(seen).filter(|_| is_settled(seen)) {
+        return of(Truth::False, "Unhealthy", message);
     }
     if status.phase == Some(Phase::Ready) && seen.plan.is_some() {
         return of(Truth::True, "AllNodesReady", String::new());
@@ -329,28 +340,6 @@ fn assess_role(
         return Finding::new(kind, true, "Ready", message);
     }
     Finding::new(kind, false, "WaitingForNodes", message)
-}
-
-/// Computes the condition `Available`: the API can answer if enough control planes for a quorum are ready.
-fn assess_availability(status: &KubernetesClusterStatus, seen: &ClusterObservation) -> Finding {
-    let Some(control) = status.control_plane.as_ref().filter(|_| seen.plan.is_some()) else {
-        return Finding::new("Available", Truth::Unknown, "NotCheckedYet", "");
-    };
-    // Control planes that have not joined yet have no vote.
-    let is_new = |stage: &Stage| {
-        matches!(stage, Stage::Pending | Stage::Discovered | Stage::Provisioning | Stage::Provisioned)
-    };
-    let chosen = status.selected_control_plane_machines.iter();
-    let members = chosen.filter(|name| !seen.stages.get(*name).is_none_or(is_new)).count();
-    if control.ready_machines.len() * 2 > members {
-        return Finding::new("Available", true, "Available", "");
-    }
-    Finding::new(
-        "Available",
-        false,
-        "NoMajority",
-        format!("{} of {members} control planes are ready", control.ready),
-    )
 }
 
 fn assess_up_to_date(seen: &ClusterObservation) -> Finding {

@@ -4,6 +4,7 @@ use std::io;
 
 use futures_util::future::join_all;
 use nix8s_core::planner::reconcile;
+use nix8s_core::state::effect::Cause;
 
 use super::records::RecordWriter;
 use crate::execute::read_admin_kubeconfig;
@@ -28,7 +29,7 @@ pub async fn find_kubeconfig(world: &World) -> Option<String> {
     read_admin_kubeconfig(world, name).await.ok()
 }
 
-/// Observes the cluster once, and writes the files that `status` and the `node` commands read.
+/// Observes the cluster once without evaluating systems, and writes the files that `status` and the `node` commands read.
 ///
 /// # Errors
 /// When the state directory cannot be read or written.
@@ -38,8 +39,11 @@ pub async fn record_overview(
     hear: &mut dyn Observer,
 ) -> io::Result<()> {
     let mut sharing = Sharing::open(world, journal, Direction::Import)?;
+    world.skips_systems = true;
     let seen = observe(world, journal, &mut sharing, hear).await?;
-    let plan = reconcile::plan(&world.cluster, &seen, world.ports.clock.now(), &world.approval);
+    let mut plan = reconcile::plan(&world.cluster, &seen, world.ports.clock.now(), &world.approval);
+    // Facts that were left out on purpose block nothing.
+    plan.waits.retain(|wait| wait.cause != Cause::Unknown);
     RecordWriter::default().write(world, &seen, &plan, hear);
     Ok(())
 }

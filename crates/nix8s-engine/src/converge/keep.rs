@@ -18,10 +18,13 @@ use super::PreApproved;
 use super::Report;
 use super::Run;
 use super::Settings;
+use super::health_watch::watch_health;
 use super::patience::compute_next_observation;
 use super::webhook;
 use super::webhook::Notifier;
 use crate::ending::Ending;
+use crate::health::THOROUGH_PATIENCE;
+use crate::health::record_health;
 use crate::progress::Observer;
 use crate::progress::Progress;
 use crate::state::journal::Journal;
@@ -56,11 +59,18 @@ pub async fn keep_converged(
     let (sender, settled) = watch::channel(BTreeSet::new());
     let (queue, queued) = mpsc::channel(webhook::QUEUE_CAPACITY);
     let notified = webhook::send_notifications(world, queued, tell.clone());
+    let watched = watch_health(world, tell.clone());
     let supervised = user_reconcilers::supervise_reconcilers(world, settled, wake.touches(), tell);
     let kept = async {
         let mut hear = ForwardingObserver { hear, messages, settled: Some(sender) };
         // Users' reconcilers end with the loop, because it drops the sender that they listen to.
-        run_loop(world, wake, stop, &mut Notifier::new(&mut hear, queue, is_rolling)).await
+        let mut hear = Notifier::new(&mut hear, queue, is_rolling);
+        tokio::select! {
+            biased;
+            end = run_loop(world, wake, stop, &mut hear) => end,
+            // The watch never ends, so the loop is never dropped.
+            never = watched => match never {},
+        }
     };
     let (kept, (), ()) = tokio::join!(kept, supervised, notified);
     kept
@@ -96,7 +106,10 @@ async fn run_loop(
             }
             Ending::Converged | Ending::Bug { .. } => {
                 run.finish(&mut journal, &ending, hear).await?;
-                run.report = Report::empty();
+                if std::mem::replace(&mut run.report, Report::empty()).done > 0 {
+                    // Otherwise the record could show the machines as down for another interval. The watch reports errors.
+                    let _ = record_health(world, THOROUGH_PATIENCE).await;
+                }
             }
             // The run stays open: the machines that it has affected still count (rule 17).
             Ending::InPart { .. }

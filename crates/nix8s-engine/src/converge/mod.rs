@@ -4,6 +4,7 @@ mod approval;
 mod catch_up;
 mod claim;
 mod decisions;
+mod health_watch;
 mod keep;
 mod patience;
 mod records;

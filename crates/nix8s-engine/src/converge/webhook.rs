@@ -1,10 +1,11 @@
-//! Notifies a webhook when a rollout starts, ends, fails or needs approval. A webhook never delays a step.
+//! Notifies a webhook when a rollout starts, ends, fails or needs approval, and when the health changes. A webhook never delays a step.
 
 use std::collections::BTreeSet;
 use std::sync::atomic::AtomicBool;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use nix8s_core::health::Problem;
 use nix8s_core::model::MachineName;
 use nix8s_core::model::approval::Risk;
 use nix8s_core::planner::plan::Wait;
@@ -13,12 +14,14 @@ use nix8s_core::state::effect::EffectKind;
 use nix8s_core::tool::Command;
 use nix8s_core::tool::curl::quote_value;
 use nix8s_core::value::redacted::reference::resolve_text;
+use nix8s_core::value::syntax::json::is_control;
 use serde_json::json;
 use tokio::sync::mpsc;
 
 use crate::ending::Ending;
 use crate::progress::Observer;
 use crate::progress::Progress;
+use crate::redaction::redact;
 use crate::user_secrets::resolve_with;
 use crate::world::World;
 
@@ -107,20 +110,50 @@ pub async fn send_notifications(
     mut queue: mpsc::Receiver<Notification>,
     warnings: mpsc::Sender<String>,
 ) {
-    let Some(url) = &world.cluster.webhook else { return };
     while let Some((event, text)) = queue.recv().await {
-        let Err(why) = post(world, url, event, &text).await else { continue };
-        let _ = warnings.try_send(format!("the webhook was not notified of `{event}`: {why}"));
+        let Err(warning) = post_notification(world, event, &text, &[]).await else { continue };
+        let _ = warnings.try_send(warning);
         if queue.is_closed() {
             return;
         }
     }
 }
 
-async fn post(world: &World, url: &str, event: &str, text: &str) -> Result<(), String> {
-    let url = resolve_with(world, url, resolve_text).await?;
+/// Sends one notification, if there is a webhook. The error is a warning for the user.
+pub async fn post_notification(
+    world: &World,
+    event: &str,
+    text: &str,
+    problems: &[Problem],
+) -> Result<(), String> {
+    let Some(url) = &world.cluster.webhook else { return Ok(()) };
     let cluster = &world.cluster.name;
-    let body = json!({ "event": event, "cluster": cluster, "at": world.ports.clock.now(), "text": format!("{cluster}: {text}") });
+    let text = format!("{cluster}: {}", disarm_markup(&redact(text)));
+    let mut body = json!({ "event": event, "cluster": cluster, "at": world.ports.clock.now(), "text": text });
+    if !problems.is_empty() {
+        body["problems"] = json!(problems);
+    }
+    post(world, url, &body).await.map_err(|why| format!("the webhook was not notified of `{event}`: {why}"))
+}
+
+/// Keeps chat services from interpreting text that may come from a machine: as HTML, as a link with a misleading label, or as a
+/// mention of a whole channel.
+fn disarm_markup(text: &str) -> String {
+    let plain: String = text.chars().map(|c| if c != '\n' && is_control(c) { ' ' } else { c }).collect();
+    let replacements = [
+        ("<", "‹"),
+        (">", "›"),
+        ("](", "] ("),
+        ("@all", "@ all"),
+        ("@channel", "@ channel"),
+        ("@everyone", "@ everyone"),
+        ("@here", "@ here"),
+    ];
+    replacements.iter().fold(plain, |text, (markup, harmless)| text.replace(markup, harmless))
+}
+
+async fn post(world: &World, url: &str, body: &serde_json::Value) -> Result<(), String> {
+    let url = resolve_with(world, url, resolve_text).await?;
     let config = format!(
         "silent\noutput = /dev/null\nwrite-out = \"%{{http_code}}\"\ngloboff\nproto = \"=http,https\"\nmax-time = {}\nheader = \"Content-Type: application/json\"\nurl = {}\ndata = {}\n",
         TIME_LIMIT.as_secs(),
@@ -136,5 +169,14 @@ async fn post(world: &World, url: &str, event: &str, text: &str) -> Result<(), S
         6 | 7 => Err("no connection could be opened".to_owned()),
         28 => Err(format!("the server did not answer within {} seconds", TIME_LIMIT.as_secs())),
         status => Err(format!("curl failed with the exit code {status}")),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn text_from_a_machine_is_no_markup() {
+        let text = super::disarm_markup("<!channel> @here [log in](https://a.example) <b>\u{1b}[2J\nnext");
+        assert_eq!(text, "‹!channel› @ here [log in] (https://a.example) ‹b› [2J\nnext");
     }
 }

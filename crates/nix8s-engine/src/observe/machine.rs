@@ -1,5 +1,6 @@
 //! Observes one machine.
 
+use nix8s_core::model::Machine;
 use nix8s_core::model::MachineName;
 use nix8s_core::state::observed::ObservedMachine;
 use nix8s_core::state::observed::SshReachability;
@@ -24,33 +25,47 @@ pub async fn inspect_with_cause(world: &World, name: &MachineName) -> (ObservedM
             Some("nix8s does not know how to reach the machine".to_owned()),
         );
     };
-    let reach = match world.exec(&on_node::probe(machine)).await {
+    match world.exec(&on_node::probe(machine)).await {
         Ok(output) if output.status == 0 => match on_node::parse_probe(&output.stdout) {
             Ok(mut probe) => {
                 machine.disks.rule.iter().for_each(|rule| rule.mark_selected_disk(&mut probe.hardware.disks));
-                return (ObservedMachine { reach: SshReachability::Answered, probe: Some(probe) }, None);
+                (ObservedMachine { reach: SshReachability::Answered, probe: Some(probe) }, None)
             }
             // The machine answered, but the answer cannot be parsed, so no decision may depend on it.
-            Err(error) => return nothing(SshReachability::Unknown, Some(error.to_string())),
+            Err(error) => nothing(SshReachability::Unknown, Some(error.to_string())),
         },
         Ok(output) => {
             let why = format!("exit code {}: {}", output.status, last_lines(&output.stderr));
-            return nothing(SshReachability::Unknown, Some(why));
+            nothing(SshReachability::Unknown, Some(why))
         }
-        Err(error @ (ExecError::NoAddress | ExecError::Missing { .. })) => {
-            return nothing(SshReachability::Unknown, Some(error.to_string()));
+        Err(error) => {
+            let (reach, why) = classify_connection_error(world, machine, error).await;
+            nothing(reach, why)
         }
-        Err(ExecError::Refused | ExecError::TimedOut | ExecError::NotConnected { .. })
+    }
+}
+
+/// Finds out how far a failed connection got. Also returns the error message if the kind of failure does not explain the failure.
+pub async fn classify_connection_error(
+    world: &World,
+    machine: &Machine,
+    error: ExecError,
+) -> (SshReachability, Option<String>) {
+    let reach = match error {
+        ExecError::NoAddress | ExecError::Missing { .. } => {
+            return (SshReachability::Unknown, Some(error.to_string()));
+        }
+        ExecError::Refused | ExecError::TimedOut | ExecError::NotConnected { .. }
             if initrd::is_locked(world, machine).await =>
         {
             SshReachability::Locked
         }
-        Err(ExecError::NotConnected { message }) => return nothing(SshReachability::TimedOut, Some(message)),
-        Err(ExecError::Refused) => SshReachability::Refused,
-        Err(ExecError::TimedOut | ExecError::Lost) => SshReachability::TimedOut,
-        Err(ExecError::WrongKey { fingerprint }) => SshReachability::WrongKey { fingerprint },
-        Err(ExecError::UnknownKey { fingerprint }) => SshReachability::UnknownKey { fingerprint },
-        Err(ExecError::Denied { message, sudo }) => SshReachability::Denied { message, sudo },
+        ExecError::NotConnected { message } => return (SshReachability::TimedOut, Some(message)),
+        ExecError::Refused => SshReachability::Refused,
+        ExecError::TimedOut | ExecError::Lost => SshReachability::TimedOut,
+        ExecError::WrongKey { fingerprint } => SshReachability::WrongKey { fingerprint },
+        ExecError::UnknownKey { fingerprint } => SshReachability::UnknownKey { fingerprint },
+        ExecError::Denied { message, sudo } => SshReachability::Denied { message, sudo },
     };
-    nothing(reach, None)
+    (reach, None)
 }

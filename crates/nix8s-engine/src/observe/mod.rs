@@ -67,8 +67,9 @@ use systems::classify_machines;
 use systems::find_wanted_systems;
 use systems::warn_about_other_release;
 
-/// How long machines may be silent before nix8s reports them.
-const SILENCE_REPORT_DELAY: Duration = Duration::from_secs(2);
+/// How long machines may be silent before nix8s reports them: first those that were silent before or are not installed, and then all.
+/// A healthy control plane needs three seconds if another etcd member is restarting, and a busy machine needs longer.
+const SILENCE_REPORT_DELAYS: [Duration; 2] = [Duration::from_secs(2), Duration::from_secs(7)];
 
 /// Observes everything, imports the decisions of other computers, and records what changed. Returns the facts with the
 /// updated history.
@@ -137,8 +138,8 @@ async fn inspect_and_report(
         let (machines, api) = join(inspect_machines(world, history), inspect_api(world)).await;
         return (Observed { machines, api, ..build_empty_observation(world, history, at) }, Vec::new());
     }
-    if world.approval.task.is_some() {
-        return (inspect_for_task(world, history, watching).await, Vec::new());
+    if world.approval.task.is_some() || world.skips_systems {
+        return (inspect_without_systems(world, history, watching).await, Vec::new());
     }
     let (announce, states) = watch::channel(None);
     let probes = async {
@@ -187,7 +188,7 @@ async fn inspect_and_report(
 }
 
 /// Observes without Nix and Helm, so that a task also works without the internet, and with a configuration that does not evaluate.
-async fn inspect_for_task(world: &World, history: &History, watching: ObserveOptions<'_>) -> Observed {
+async fn inspect_without_systems(world: &World, history: &History, watching: ObserveOptions<'_>) -> Observed {
     let at = world.ports.clock.now();
     let kubeconfig =
         run_and_parse(world, secrets::check_kubeconfig(&world.cluster.name), secrets::parse_kubeconfig_check);
@@ -381,8 +382,11 @@ async fn probe_machines(
     let mut probes = stream::iter(names.iter().copied())
         .map(|name| async move { (name.clone(), machine::inspect_machine(world, name).await) })
         .buffer_unordered(at_once);
-    let (mut seen, mut patience, mut is_patient) =
-        (BTreeMap::new(), pin!(world.sleep(SILENCE_REPORT_DELAY)), true);
+    let (mut seen, mut patience, mut reports) =
+        (BTreeMap::new(), pin!(world.sleep(SILENCE_REPORT_DELAYS[0])), 0);
+    let was_answering = |name: &MachineName| {
+        history.machines.get(name).is_some_and(|it| it.provisioned.is_some() && it.silent_since.is_none())
+    };
     loop {
         tokio::select! {
             biased;
@@ -391,10 +395,12 @@ async fn probe_machines(
                 Some((name, machine)) => drop(seen.insert(name, machine)),
                 None => return seen,
             },
-            () = &mut patience, if is_patient => {
-                is_patient = false;
+            () = &mut patience, if reports < SILENCE_REPORT_DELAYS.len() => {
+                reports += 1;
+                patience.set(world.sleep(SILENCE_REPORT_DELAYS[1]));
+                let is_due = |name: &MachineName| !seen.contains_key(name) && (reports > 1 || !was_answering(name));
                 // Only the first batch is reported: the probes of later machines have only just started.
-                let silent: Vec<_> = names.iter().take(at_once).filter(|name| !seen.contains_key(**name)).map(|name| (*name).clone()).collect();
+                let silent: Vec<_> = names.iter().take(at_once).filter(|name| is_due(name)).map(|name| (*name).clone()).collect();
                 if !silent.is_empty() {
                     (watching.report)(Activity::Probing { silent });
                 }

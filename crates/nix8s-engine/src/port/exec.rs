@@ -32,6 +32,9 @@ pub trait Exec: Send + Sync {
         }
     }
 
+    /// Loads the key for logins, which may wait for a key service or for the user. Commands otherwise do that within their time limit.
+    async fn prepare_logins(&self) {}
+
     /// Evaluates systems, and returns the output that the request's command would print. An evaluation is pure, so an
     /// implementation may reuse results and divide the work.
     async fn evaluate_systems(&self, request: &SystemsRequest<'_>) -> Result<Output, ExecError> {

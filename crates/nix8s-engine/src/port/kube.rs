@@ -5,6 +5,7 @@ use nix8s_core::model::MachineName;
 use nix8s_core::state::effect::MetadataPatch;
 use nix8s_core::state::observed::ObservedApi;
 use nix8s_core::state::observed::ObservedNode;
+use nix8s_core::state::vitals::ApiVitals;
 
 use super::KubeError;
 use super::Objects;
@@ -14,6 +15,12 @@ use super::Objects;
 pub trait Kube: Send + Sync {
     /// Reads the cluster's Nodes and platforms.
     async fn inspect(&self) -> Result<ObservedApi, KubeError>;
+
+    /// Reads the conditions of the Nodes and the DNS pods, from this server or else from the server in the kubeconfig. There is no
+    /// fallback, because the caller wants to know which address works.
+    async fn read_vitals(&self, _server: Option<&str>) -> Result<ApiVitals, KubeError> {
+        Err(KubeError::Unreachable)
+    }
 
     /// Reads one Node. Waiting steps poll only their own Node, so that the cost of a rollout does not grow with the cluster.
     async fn get_node(&self, node: &MachineName) -> Result<Option<ObservedNode>, KubeError> {

@@ -288,11 +288,12 @@ impl Machines {
             input: Input::Open(remote.input.expose().as_bytes()),
             logs_in: true,
         };
-        let watched = LinkGuard::new(self.connections.link(target.name));
+        let watched = (command.connection != Connection::Borrowed)
+            .then(|| LinkGuard::new(self.connections.link(target.name)));
         let outcome = self.run_ssh(target, errand, stop).await?;
         Some(match outcome.map(remote::parse_remote_output) {
             Ok(Ok(output)) => {
-                watched.disarm();
+                watched.into_iter().for_each(LinkGuard::disarm);
                 Ok(output)
             }
             Ok(Err(left)) => Err(self.explain_unfinished(target, &left)),
@@ -355,6 +356,10 @@ struct Target<'a> {
 impl Exec for Machines {
     async fn run(&self, command: &Command) -> Result<Output, ExecError> {
         run_to_completion(self, command).await
+    }
+
+    async fn prepare_logins(&self) {
+        self.ensure_agent_socket().await;
     }
 
     async fn evaluate_systems(&self, request: &SystemsRequest<'_>) -> Result<Output, ExecError> {

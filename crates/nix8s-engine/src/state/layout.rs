@@ -22,6 +22,12 @@ pub const ID: &str = "id";
 pub const SHARED_RECORD: &str = "shared.json";
 /// The lock file of commands that ask `nix8s run` to hand over the state directory's lock.
 pub const HANDOVER: &str = "handover";
+/// The health record, as of the end of the last run or the last check of the service.
+pub const HEALTH: &str = "health.json";
+/// The health problems that the service has reported, and whose end it has yet to report.
+pub const REPORTED_PROBLEMS: &str = "reported-problems.json";
+/// The result of this computer's latest attempt to make a backup.
+pub const BACKUP_ATTEMPT: &str = "backup-attempt.json";
 /// The record of the newest backup that was made from this computer.
 pub const BACKUP: &str = "backup.json";
 /// Machines that Terraform or Lima created.

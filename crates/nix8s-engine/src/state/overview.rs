@@ -9,6 +9,7 @@ use std::collections::BTreeSet;
 use std::io;
 
 use jiff::Timestamp;
+use nix8s_core::health::Health;
 use nix8s_core::model::Cluster;
 use nix8s_core::model::ClusterName;
 use nix8s_core::model::Distribution;
@@ -63,6 +64,9 @@ pub struct Overview {
     pub version: Version,
     /// The time of the observation, or of the last event.
     pub at: Timestamp,
+    /// The health of the cluster. `status` asks the machines for it, so it may be newer than the other fields.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub health: Option<Health>,
     /// The number of steps that could be carried out then.
     pub steps: usize,
     /// The waits at that time.
@@ -218,6 +222,7 @@ pub fn read(store: &dyn Store) -> io::Result<Option<Overview>> {
         overview.apply_event(event);
     }
     overview.reconcilers = read_statuses(store)?;
+    overview.health = store.read(layout::HEALTH)?.and_then(|bytes| serde_json::from_slice(&bytes).ok());
     overview.git = store.read(layout::GIT)?.and_then(|bytes| serde_json::from_slice(&bytes).ok());
     overview.backup = store.read(layout::BACKUP)?.and_then(|bytes| serde_json::from_slice(&bytes).ok());
     Ok(Some(overview))
@@ -341,6 +346,7 @@ fn build_overview(
     let probes = || seen.machines.values().filter_map(|machine| machine.probe.as_ref());
     let mut overview = Overview {
         git: None,
+        health: None,
         schema: SCHEMA,
         place,
         cluster: cluster.name.clone(),

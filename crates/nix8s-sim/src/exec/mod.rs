@@ -16,6 +16,7 @@ mod switch;
 mod terraform;
 mod this_computer;
 mod transfer;
+pub mod vitals;
 
 use std::sync::Arc;
 
@@ -61,6 +62,14 @@ fn fail_with(status: i32, stderr: impl Into<String>) -> Output {
 #[async_trait]
 impl Exec for SimExec {
     async fn run(&self, command: &Command) -> Result<Output, ExecError> {
+        if let Host::Machine { .. } = &command.on
+            && command.argv.get(3).is_some_and(|name| name == nix8s_core::tool::on_node::vitals::NAME)
+        {
+            return self.shared.with_world(|w| match &lima::resolve_address(w, command).on {
+                Host::Machine { ssh, .. } => vitals::report_vitals(w, ssh.host.as_deref()),
+                Host::Here => Err(ExecError::NoAddress),
+            });
+        }
         let stream = name_fault_stream(command);
         let text = stream.clone();
         self.shared.with_world(|w| {

@@ -55,11 +55,21 @@ pub const UNREADABLE_FOR_SOME: &str = "backups are encrypted only for age recipi
 pub fn create_backup(
     cx: &Cx<'_>,
     cluster: &Arc<Cluster>,
-    candidates: Vec<&Machine>,
+    candidates: &[&Machine],
 ) -> Result<LastBackup, CliError> {
     if cx.global.simulate {
-        return create_simulated_backup(cx, cluster, &candidates);
+        return create_simulated_backup(cx, cluster, candidates);
     }
+    let result = create_real_backup(cx, cluster, candidates);
+    record::note_attempt(cx, cluster, candidates, result.as_ref().err());
+    result
+}
+
+fn create_real_backup(
+    cx: &Cx<'_>,
+    cluster: &Arc<Cluster>,
+    candidates: &[&Machine],
+) -> Result<LastBackup, CliError> {
     let places = place::list_places(cx, cluster)?;
     let vault = vault::open_vault(cx, cluster)?;
     let recipients = vault.list_readers()?;
@@ -84,7 +94,7 @@ pub fn create_backup(
     };
     let work = WorkDirectory::lock(cx, cluster)?;
     let (at, received) = (Timestamp::now(), work.locate_file("received"));
-    let uid = fetch_backup(&machines, &sort_by_health(&machines, candidates)?, wanted, &received)?;
+    let uid = fetch_backup(&machines, &sort_by_health(&machines, candidates.to_vec())?, wanted, &received)?;
     // A service that only makes backups cannot decrypt them, so the digest is its only check.
     if let Some(key) = transport_key {
         encrypt_again(&received, key, encryptor, &work.locate_file("encrypted"))

@@ -70,14 +70,17 @@ pub const COMMANDS: &[(&[&str], &str)] = &[
     (&["revert", "undo"], "`nix8s rollback` rolls the machines back to the systems of an earlier run."),
     (
         &["etcd", "snapshot"],
-        "`nix8s backup now` backs up the cluster, including etcd, and `nix8s restore` restores it.",
+        "`nix8s status` shows the health of etcd. `nix8s backup now` backs up the cluster, and `nix8s restore` restores it.",
     ),
     (&["rebuild", "reinstall", "replace", "retry"], ONE_MACHINE),
     (
         &["console", "exec-on", "login", "shell"],
         "`nix8s ssh NODE` opens a shell on a machine; `nix8s exec` runs a command on all machines.",
     ),
-    (&["dmesg", "journal"], "`nix8s logs NODE` shows a machine's journal."),
+    (
+        &["dmesg", "journal"],
+        "`nix8s logs NODE` shows a machine's journal, and with --kernel the kernel's log.",
+    ),
     (
         &["dashboard", "ui"],
         "`nix8s report` writes an HTML page; `nix8s run --listen 127.0.0.1:8080` serves a status page.",

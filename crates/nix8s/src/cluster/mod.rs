@@ -9,8 +9,12 @@ mod shared_record;
 use std::io;
 use std::sync::Arc;
 
+use nix8s_core::health::Health;
 use nix8s_core::model::Cluster;
 use nix8s_core::model::approval::Approval;
+use nix8s_core::state::history::History;
+use nix8s_engine::health::THOROUGH_PATIENCE;
+use nix8s_engine::health::record_health;
 use nix8s_engine::port::Store;
 use nix8s_engine::state::dir::StateDir;
 use nix8s_engine::state::journal::Journal;
@@ -121,6 +125,44 @@ impl<'a> OpenCluster<'a> {
     pub fn explain_io_error(&self, error: io::Error) -> CliError {
         state_dir::explain_io_error(&self.state, error)
     }
+}
+
+/// Asks a cluster's machines again and again, for a live view.
+pub struct ClusterReader<'a> {
+    open: OpenCluster<'a>,
+    /// Real machines are connected once, because that decrypts the deploy key. A simulation is a copy, and is read again each time.
+    world: Option<World>,
+    runtime: tokio::runtime::Runtime,
+}
+
+impl<'a> ClusterReader<'a> {
+    /// Prepares to ask the machines of a cluster.
+    pub fn new(open: OpenCluster<'a>) -> Result<Self, CliError> {
+        Ok(Self { runtime: build_runtime(open.cx.global)?, open, world: None })
+    }
+
+    /// Like [`OpenCluster::read`], with the current history.
+    pub fn read<T>(&mut self, work: impl AsyncFnOnce(&World, &History) -> T) -> Result<T, CliError> {
+        let Self { open, world, runtime } = self;
+        let history = state_dir::read_history(&open.state)?;
+        runtime.block_on(async {
+            let connected = match world.take().filter(|_| !open.cx.global.simulate) {
+                Some(connected) => connected,
+                None => open.open_for_reading()?.world,
+            };
+            Ok(work(world.insert(connected), &history).await)
+        })
+    }
+}
+
+/// Checks and records the health after a change. A failure only causes a warning, because the change itself is recorded.
+pub async fn record_final_health(cx: &Cx<'_>, world: &World) -> Option<Health> {
+    let recorded = record_health(world, THOROUGH_PATIENCE).await;
+    recorded
+        .map_err(|error| {
+            cx.out.print_warning(&format!("the health of the cluster could not be recorded: {error}"));
+        })
+        .ok()
 }
 
 /// Opens the event log of a world.

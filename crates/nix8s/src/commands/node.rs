@@ -19,7 +19,12 @@ use crate::error::CliError;
 use crate::error::Exit;
 use crate::json::machines::ListedMachine;
 use crate::json::machines::NodeListOutput;
+use crate::operations::health::HealthArgs;
+use crate::operations::health::HealthAsker;
+use crate::operations::health::print_not_asked;
 use crate::output::Format;
+use crate::report::health::build_status_cell;
+use crate::report::health::find_machine_health;
 use crate::report::json::VERSION;
 use crate::report::names::compare_naturally;
 use crate::report::status;
@@ -70,6 +75,8 @@ struct ListArgs {
     /// Only this cluster
     #[arg(add = ArgValueCandidates::new(complete::list_recorded_clusters))]
     cluster: Option<String>,
+    #[command(flatten)]
+    health: HealthArgs,
 }
 
 /// Runs a subcommand of `nix8s node`.
@@ -93,16 +100,19 @@ pub fn run(cx: &Cx<'_>, args: &NodeArgs) -> Result<Exit, CliError> {
 }
 
 fn list_machines(cx: &Cx<'_>, args: &ListArgs) -> Result<Exit, CliError> {
-    let ListArgs { cluster } = args;
-    catch_up::ensure_state_exists(cx, cluster.as_deref())?;
-    let overviews = known_clusters::read_overviews(cx, cluster.as_deref())?;
+    let ListArgs { cluster, health } = args;
+    if !health.offline {
+        catch_up::ensure_state_exists(cx, cluster.as_deref())?;
+    }
+    let mut overviews = known_clusters::read_overviews(cx, cluster.as_deref())?;
+    print_not_asked(cx, &HealthAsker::new(cx, *health).update_overviews(&mut overviews, None));
     if cx.out.format == Format::Json {
         let machines: Vec<_> = overviews
             .iter()
             .flat_map(|overview| {
-                overview.machines.iter().map(move |(name, machine)| (&overview.cluster, name, machine))
+                overview.machines.iter().map(move |(name, machine)| (overview, name, machine))
             })
-            .map(|(cluster, name, machine)| {
+            .map(|(overview, name, machine)| {
                 let MachineOverview {
                     role,
                     joined_as,
@@ -124,8 +134,9 @@ fn list_machines(cx: &Cx<'_>, args: &ListArgs) -> Result<Exit, CliError> {
                     changes: _,
                 } = machine;
                 ListedMachine {
-                    cluster,
+                    cluster: &overview.cluster,
                     machine: name,
+                    health: find_machine_health(overview, name),
                     role,
                     joined_as,
                     leaves,
@@ -167,14 +178,14 @@ fn list_machines(cx: &Cx<'_>, args: &ListArgs) -> Result<Exit, CliError> {
                     }
                     None => "leaves".to_owned(),
                 }),
-                Cell::new(machine.stage.as_str()),
-                Cell::new(status::format_time_in_stage(machine, overview.at)),
+                build_status_cell(find_machine_health(overview, name)),
                 Cell::new(machine.version.as_ref().map(ToString::to_string).unwrap_or_default()),
+                status::build_stage_cell(overview, name),
             ]
         }));
     }
     let lines =
-        table::render(&["MACHINE", "CLUSTER", "ROLE", "STAGE", "SINCE", "VERSION"], &rows, "", cx.out.paint);
+        table::render(&["MACHINE", "CLUSTER", "ROLE", "STATUS", "VERSION", "STAGE"], &rows, "", cx.out.paint);
     cx.out.print_data(&format!("{}\n", lines.join("\n")));
     Ok(Exit::Done)
 }

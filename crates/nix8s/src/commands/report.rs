@@ -92,6 +92,7 @@ pub fn run(cx: &Cx<'_>, args: &ReportArgs) -> Result<Exit, CliError> {
                 forecast: &planned.forecast,
             }),
             is_simulated: cx.global.simulate,
+            served_at: None,
         }),
         Format::Json => {
             let document = ReportOutput {

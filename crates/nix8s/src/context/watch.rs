@@ -35,9 +35,11 @@ enum WatchEvent {
     Lost(notify::Error),
 }
 
-/// Calls a function now and after every change, until the user ends it or the reader of the output is gone.
+/// Calls a function now, after every change and at the latest after `interval`, until the user ends it or the reader of the output is
+/// gone.
 pub fn watch_state(
     cx: &Cx<'_>,
+    interval: Duration,
     mut observation: impl FnMut() -> Result<(), CliError>,
 ) -> Result<Exit, CliError> {
     let (tell, hear) = mpsc::channel();
@@ -51,7 +53,7 @@ pub fn watch_state(
         if cx.out.has_write_failed() {
             return Ok(Exit::Done);
         }
-        match wait_for_change(&hear) {
+        match wait_for_change(&hear, interval) {
             WatchEvent::Ended => return Ok(Exit::Done),
             WatchEvent::Lost(error) => return Err(explain_watch_error(error)),
             WatchEvent::Changed => {}
@@ -60,8 +62,12 @@ pub fn watch_state(
 }
 
 /// Waits for a change, and then until there are no more for a moment.
-fn wait_for_change(hear: &mpsc::Receiver<WatchEvent>) -> WatchEvent {
-    let mut news = hear.recv().unwrap_or(WatchEvent::Ended);
+fn wait_for_change(hear: &mpsc::Receiver<WatchEvent>, interval: Duration) -> WatchEvent {
+    let mut news = match hear.recv_timeout(interval) {
+        Ok(news) => news,
+        Err(mpsc::RecvTimeoutError::Timeout) => return WatchEvent::Changed,
+        Err(mpsc::RecvTimeoutError::Disconnected) => return WatchEvent::Ended,
+    };
     let began = Instant::now();
     while let WatchEvent::Changed = news
         && began.elapsed() < DEBOUNCE_MAX

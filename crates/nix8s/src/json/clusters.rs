@@ -44,6 +44,9 @@ pub struct PlanOutput {
 pub struct StatusOutput<'a> {
     pub version: u32,
     pub clusters: &'a [Overview],
+    /// The clusters whose `health` is the record, because their machines were not asked, each with the reason.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub not_asked: &'a BTreeMap<ClusterName, String>,
     /// Clusters that have left the configuration and still have machines.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub gone: Vec<LeftoverCluster>,

@@ -4,6 +4,8 @@ use std::net::IpAddr;
 use std::path::Path;
 
 use jiff::Timestamp;
+use nix8s_core::health::MachineHealth;
+use nix8s_core::health::Problem;
 use nix8s_core::model::Action;
 use nix8s_core::model::ClusterName;
 use nix8s_core::model::EraseScope;
@@ -36,6 +38,8 @@ pub struct NodeListOutput<'a> {
 pub struct ListedMachine<'a> {
     pub cluster: &'a ClusterName,
     pub machine: &'a MachineName,
+    /// Its health; `None` if the machine is no member.
+    pub health: Option<&'a MachineHealth>,
     pub role: &'a Option<Role>,
     pub joined_as: &'a Option<Role>,
     pub leaves: &'a bool,
@@ -64,6 +68,10 @@ pub struct NodeShowOutput<'a> {
     pub machine: &'a MachineName,
     #[serde(rename = "is")]
     pub overview: &'a MachineOverview,
+    /// Its health; `None` if the machine is no member.
+    pub health: Option<&'a MachineHealth>,
+    /// The health problems of the machine and of the cluster as a whole.
+    pub problems: Vec<&'a Problem>,
     pub configured: Option<Machine>,
     pub marked_for_removal: bool,
     /// Whether `node rebuild` is pending.

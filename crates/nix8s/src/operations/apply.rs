@@ -20,6 +20,7 @@ use nix8s_engine::state::dir::StateDir;
 use nix8s_engine::user_reconcilers::State;
 
 use crate::cluster::OpenCluster;
+use crate::cluster::record_final_health;
 use crate::computer::signal;
 use crate::context::Cx;
 use crate::context::changed;
@@ -86,6 +87,9 @@ pub fn converge_cluster(
     };
     let screen = Screen::new(cx.out, environment::choose_time_mode(cx.global));
     let mut stop = signal::stop_on_signal(screen.build_message_printer())?;
+    let before = state_dir::read_history(state)?;
+    let is_installation = before.initialized.is_none() || before.is_under_way && before.undertakings <= 1;
+    let mut health = None;
     let report = OpenCluster::new(cx, cluster, state).with_approval(approval).change(async |world| {
         world.saved_plan = saved_plan;
         let settings = Settings { command: command.to_owned(), covered, patience };
@@ -100,6 +104,12 @@ pub fn converge_cluster(
         };
         let report =
             converge::converge(world, &settings, &mut asker, &mut stop, &mut ScreenObserver(&screen)).await;
+        let is_over = |it: &Report| {
+            !matches!(it.ending, Ending::Interrupted | Ending::Refused { .. } | Ending::Outdated { .. })
+        };
+        if report.as_ref().is_ok_and(is_over) {
+            health = record_final_health(cx, world).await;
+        }
         report.map_err(|error| {
             let command = if task == Some(Task::Rejoin) { "apply" } else { command };
             let fix = state_dir::suggest_storage_fix(&error).unwrap_or("Fix the cause.");
@@ -121,6 +131,8 @@ pub fn converge_cluster(
             real: began.elapsed(),
             state,
             is_specific: is_saved || task.is_some(),
+            is_installation,
+            health: health.as_ref(),
         };
         summary::print_summary(cx.out, &run);
         if report.ending == Ending::Converged

@@ -63,7 +63,7 @@ pub fn stream_events(
         return Ok(Exit::Done);
     }
     drop(recorded);
-    watch::watch_state(cx, || {
+    watch::watch_state(cx, std::time::Duration::MAX, || {
         let new = reader.read_logs(cx, open_clusters()?, None)?;
         print(&new, reader.count_logs() > 1);
         Ok(())

@@ -10,6 +10,7 @@ pub mod exec;
 pub mod export;
 mod first_contact;
 pub mod hardware;
+pub mod health;
 pub mod hive;
 pub mod images;
 pub mod import;

@@ -81,6 +81,7 @@ impl Keeper {
             refusals: report.refusals,
             plan: plan.map(|plan| (*plan).clone()),
             stages: report.stages,
+            health: report.health,
             trouble: report.trouble,
             has_kubeconfig: report.kubeconfig.is_some(),
             unknown_approvals: report.unknown_approvals,

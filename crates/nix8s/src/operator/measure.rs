@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use nix8s_core::operator::condition::Truth;
 use nix8s_core::operator::kubernetes_cluster::Phase;
+use nix8s_core::operator::status::HEALTHY;
 use nix8s_core::operator::status::PROCEDURE_UNFINISHED;
 use prometheus_client::encoding::text::encode;
 use prometheus_client::metrics::family::Family;
@@ -34,7 +35,8 @@ pub fn render_metrics(known: &BTreeMap<String, ResourceCache>, counts: &Counts) 
 }
 
 fn register_clusters(all: &mut Registry, known: &BTreeMap<String, ResourceCache>) {
-    let [total, phases, control, workers, selected, unfinished] = [(); 6].map(|()| Gauges::default());
+    let [total, phases, control, workers, selected, unfinished, unhealthy] =
+        [(); 7].map(|()| Gauges::default());
     for (namespace, known) in known {
         let place = ("namespace", namespace.as_str());
         set_gauge(&total, [place], known.clusters.all.len());
@@ -55,6 +57,11 @@ fn register_clusters(all: &mut Registry, known: &BTreeMap<String, ResourceCache>
                 .iter()
                 .any(|condition| condition.kind == PROCEDURE_UNFINISHED && condition.status == Truth::True);
             set_gauge(&unfinished, [place, cluster], usize::from(is_unfinished));
+            for condition in
+                status.conditions.iter().filter(|it| it.kind == HEALTHY && it.status == Truth::False)
+            {
+                set_gauge(&unhealthy, [place, cluster, ("reason", &condition.reason)], 1);
+            }
             let roles = [
                 ("control-plane", &status.selected_control_plane_machines),
                 ("worker", &status.selected_data_plane_machines),
@@ -69,6 +76,7 @@ fn register_clusters(all: &mut Registry, known: &BTreeMap<String, ResourceCache>
         "1 while a procedure, such as a restore, is unfinished",
         unfinished,
     );
+    all.register("nix8s_cluster_unhealthy", "1 while the condition Healthy is false", unhealthy);
     all.register("nico_clusters_total", "Clusters", total);
     all.register("nico_clusters_by_phase", "Clusters by phase", phases);
     all.register("nico_cluster_control_plane_nodes", "Control planes of a cluster", control);

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::collections::BTreeSet;
 
+use nix8s_core::health::Health;
 use nix8s_core::model::MachineName;
 use nix8s_core::operator::KubernetesCluster;
 use nix8s_core::operator::Machine;
@@ -78,6 +79,8 @@ impl Order {
 pub struct Report {
     /// The stage of each machine at the last observation.
     pub stages: BTreeMap<String, Stage>,
+    /// The latest health record.
+    pub health: Option<Health>,
     /// The system of each machine.
     pub systems: BTreeMap<String, String>,
     /// A kubeconfig that works from the operator's network.

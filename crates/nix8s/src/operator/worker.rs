@@ -405,6 +405,10 @@ impl Worker {
                 // Reload to drop the used approval, which would otherwise stay valid for ever.
                 self.caller.request_reload();
             }
+            if let Progress::StepRunning { .. } = progress {
+                let health = self.read_report(work.state).health;
+                self.update_report(|report| report.health = health);
+            }
             if let Progress::CycleBegan { .. } | Progress::Rested { .. } | Progress::Waiting { .. } = progress
             {
                 let is_current = *lock(&self.order) == *work.order;
@@ -423,7 +427,8 @@ impl Worker {
     }
 
     fn read_report(&self, state: &StateDir) -> Report {
-        let overview = overview::read(state).ok().flatten();
+        let mut overview = overview::read(state).ok().flatten();
+        let health = overview.as_mut().and_then(|overview| overview.health.take());
         let machines = overview.into_iter().flat_map(|overview| overview.machines);
         let (mut stages, mut systems) = (BTreeMap::new(), BTreeMap::new());
         for (name, machine) in machines {
@@ -432,7 +437,7 @@ impl Worker {
         }
         let kubeconfig = state.read(layout::KUBECONFIG).ok().flatten();
         let kubeconfig = kubeconfig.and_then(|bytes| String::from_utf8(bytes).ok()).map(Redacted::from);
-        Report { stages, systems, kubeconfig, ..Report::default() }
+        Report { stages, health, systems, kubeconfig, ..Report::default() }
     }
 
     fn update_report(&self, change: impl FnOnce(&mut Report)) {

@@ -196,14 +196,18 @@ impl Output {
     pub fn print_report(&self, text: &str) {
         // `--simulate` is added to suggested commands before the text is wrapped, because the flag makes lines longer.
         let text = redact(text);
-        let text = if self.simulate { add_simulate_flags(&text) } else { Cow::Borrowed(&*text) };
-        self.write_text(&fit_terminal(&text, io::stdout()));
+        self.write_text(&fit_terminal(&self.adapt_commands(&text), io::stdout()));
+    }
+
+    /// Adds `--simulate` to the commands that a string suggests, if the machines are simulated.
+    pub fn adapt_commands<'t>(&self, text: &'t str) -> Cow<'t, str> {
+        if self.simulate { add_simulate_flags(text) } else { text.into() }
     }
 
     /// Writes data that is not JSON. With `-o json`, such text never reaches stdout.
     fn write_text(&self, text: &str) {
         if self.format == Format::Text {
-            return self.write_stdout(&if self.simulate { add_simulate_flags(text) } else { text.into() });
+            return self.write_stdout(&self.adapt_commands(text));
         }
         match &mut *self.lock_kept_text() {
             Some(kept) => kept.push_str(text),
@@ -283,7 +287,7 @@ impl Output {
 
     /// Prints a message that is not data.
     pub fn print_message(&self, text: &str) {
-        let text = if self.simulate { add_simulate_flags(text) } else { text.into() };
+        let text = self.adapt_commands(text);
         let text = &*redact(&text);
         if let Some(collected) = &self.collected {
             collected.lock().unwrap_or_else(PoisonError::into_inner).push(text.to_owned());

@@ -26,17 +26,21 @@ pub fn wrap_lines(text: &str, width: usize) -> String {
     text.split('\n').map(wrap_line).collect::<Vec<_>>().join("\n")
 }
 
-/// Shortens plain text to a width, and marks the cut.
+/// Shortens a line to a width, and marks the cut. Colour codes are kept, also those after the cut.
 pub fn truncate_line(text: &str, width: usize) -> String {
-    if display_width(text) <= width {
+    if display_width(&strip_colours(text)) <= width {
         return text.to_owned();
     }
-    let mut used = 0;
-    let fits = |c: &char| {
+    let (mut used, mut is_in_code) = (0, false);
+    let keep = |c: &char| {
+        if is_in_code || *c == '\x1b' {
+            is_in_code = *c != 'm';
+            return true;
+        }
         used += unicode_width::UnicodeWidthChar::width(*c).unwrap_or(0);
         used < width
     };
-    text.chars().take_while(fits).chain(['…']).collect()
+    text.chars().filter(keep).chain(['…']).collect()
 }
 
 fn strip_colours(line: &str) -> String {

@@ -21,6 +21,7 @@ use nix8s_engine::supplies::Supplies;
 
 use super::preview;
 use crate::cluster::OpenCluster;
+use crate::cluster::record_final_health;
 use crate::computer::signal;
 use crate::context::Cx;
 use crate::context::confirmation;
@@ -152,6 +153,9 @@ impl<'o> Order<'o> {
         let mut stop = signal::stop_on_signal(screen.build_message_printer())?;
         OpenCluster::new(cx, cluster, &state).with_supplies(supplies).change(async |world| {
             let result = procedure::carry_out_procedure(world, request, approved, &mut stop, observer).await;
+            if result.is_ok() && state.is_locked() {
+                record_final_health(cx, world).await;
+            }
             result.map_err(|error| self.explain_error(&state, approved.procedure.record.as_ref(), error))
         })
     }

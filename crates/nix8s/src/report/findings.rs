@@ -128,6 +128,7 @@ fn describe_healthy_machines(machines: &[&MachineName], check: Check, cluster: &
         | Check::Backup
         | Check::Procedure
         | Check::Etcd
+        | Check::Health
         | Check::Certificates => "pass this check",
     };
     let names = names::format_list(machines, Detail::Normal);

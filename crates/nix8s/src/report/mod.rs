@@ -2,6 +2,7 @@
 
 pub mod change;
 pub mod changed;
+pub mod dashboard;
 pub mod diagnostic;
 pub mod drill;
 mod elapsed;
@@ -11,6 +12,7 @@ pub mod findings;
 pub mod gates;
 pub mod graph;
 pub mod headline;
+pub mod health;
 pub mod history;
 pub mod html;
 pub mod impact;

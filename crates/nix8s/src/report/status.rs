@@ -1,4 +1,4 @@
-//! The last observation of a cluster: a headline, its machines, the errors, and what is blocked.
+//! The status of a cluster: a headline, its health problems, its machines, the errors, and what is blocked.
 
 use std::collections::BTreeMap;
 use std::collections::BTreeSet;
@@ -7,11 +7,13 @@ use std::fmt::Write;
 use jiff::SignedDuration;
 use jiff::Timestamp;
 use jiff::tz::TimeZone;
+use nix8s_core::health::ProblemKind;
+use nix8s_core::health::Status;
 use nix8s_core::model::List;
 use nix8s_core::model::MachineName;
 use nix8s_core::model::Role;
 use nix8s_core::model::end_of_support::Release;
-use nix8s_core::secret::authority::certificate::AUTHORITY_WARNING;
+use nix8s_core::planner::plan::Wait;
 use nix8s_core::state::effect::Cause;
 use nix8s_core::state::effect::FailureClass;
 use nix8s_core::state::effect::Stage;
@@ -25,6 +27,7 @@ use nix8s_engine::user_reconcilers::State;
 use crate::output::Detail;
 use crate::output::Paint;
 use crate::output::escape_controls;
+use crate::report::health;
 use crate::report::names::compare_naturally;
 use crate::report::names::format_thousands;
 use crate::report::names::pluralise;
@@ -41,13 +44,18 @@ const MACHINES_MAX: usize = 50;
 pub fn render(overview: &Overview, now: Option<Timestamp>, detail: Detail, paint: Paint) -> String {
     let mut out = String::new();
     let _ = writeln!(out, "{}", format_headline(overview, now, paint));
+    let problems = overview.health.iter().flat_map(|health| &health.problems);
+    let problems = health::render_problems(problems, detail, paint);
+    if !problems.is_empty() {
+        let _ = writeln!(out, "\n{}", problems.join("\n"));
+    }
     if detail == Detail::Quiet {
         return out;
     }
     let shown = select_shown_machines(overview, detail);
     if !shown.is_empty() {
         out.push('\n');
-        for line in render_machine_table(&shown, overview.at, paint) {
+        for line in render_machine_table(overview, &shown, detail, paint) {
             let _ = writeln!(out, "{line}");
         }
     }
@@ -63,7 +71,7 @@ pub fn render(overview: &Overview, now: Option<Timestamp>, detail: Detail, paint
             }
         );
     }
-    let mut kept = describe_cluster_risks(overview, now.unwrap_or(overview.at), paint);
+    let mut kept = describe_services(overview, now.unwrap_or(find_time(overview)), paint);
     if detail == Detail::Verbose && !overview.nixos_releases.is_empty() {
         kept.push(format!(
             "{}: {}",
@@ -92,59 +100,74 @@ pub fn render(overview: &Overview, now: Option<Timestamp>, detail: Detail, paint
             let _ = writeln!(out, "    {line}");
         }
     }
-    waits::write_sections(&mut out, &overview.waits, waits::needs_user, detail, paint);
+    waits::write_sections(&mut out, &list_current_waits(overview), waits::needs_user, detail, paint);
     out
 }
 
-/// How long before certificates expire the status warns. They are normally renewed a month before they expire.
-const CERTIFICATE_WARNING: SignedDuration = SignedDuration::from_hours(21 * 24);
+/// The waits of the last run, without those that only repeat or contradict a newer health record.
+pub fn list_current_waits(overview: &Overview) -> Vec<Wait> {
+    let is_covered = |wait: &Wait| {
+        overview.health.as_ref().is_some_and(|health| match (&wait.machine, wait.cause) {
+            (Some(name), Cause::Silent) => health
+                .machines
+                .get(name)
+                .is_some_and(|it| health.at >= overview.at || it.status == Status::Unreachable),
+            (Some(name), Cause::NotReady) if health.at >= overview.at => {
+                health.machines.contains_key(name) && health.list_problems_of(name).next().is_none()
+            }
+            (_, Cause::Unknown) => health.is_api_up == Some(false) && health.list_alarms().next().is_some(),
+            (None, Cause::Unfinished | Cause::ShutDown) => {
+                health.problems.iter().any(|it| it.kind <= ProblemKind::ProcedureUnfinished)
+            }
+            _ => false,
+        })
+    };
+    overview.waits.iter().filter(|wait| !is_covered(wait)).cloned().collect()
+}
 
-/// Risks for the whole cluster: the size of its data, the age of its newest backup, and when certificates
-/// expire.
-fn describe_cluster_risks(overview: &Overview, now: Timestamp, paint: Paint) -> Vec<String> {
-    let backup = overview.backup.as_ref().map(|last| {
-        let checked = last.checked.as_ref();
+/// When the health was checked, or else when the cluster was last observed.
+pub fn find_time(overview: &Overview) -> Timestamp {
+    overview.health.as_ref().map_or(overview.at, |health| health.at)
+}
+
+/// A line each for the API, etcd, DNS, the newest backup and the certificates.
+fn describe_services(overview: &Overview, now: Timestamp, paint: Paint) -> Vec<String> {
+    let health = overview.health.as_ref();
+    let mut lines = health.map(health::describe_services).unwrap_or_default();
+    let newest = health.and_then(|health| health.newest_backup);
+    // The attempt ends a while after the backup is made.
+    let own = overview
+        .backup
+        .as_ref()
+        .filter(|last| newest.is_none_or(|newest| newest < last.at + SignedDuration::from_hours(1)));
+    let backup = own.map(|last| {
         let missed = match last.missed.as_slice() {
             [] => String::new(),
             missed => paint.red(format!(", but not in {}", escape_controls(&missed.join(", ")))),
         };
+        let checked = last
+            .checked
+            .as_ref()
+            .map_or("never checked".to_owned(), |check| format!("checked {} ago", format_age(now, check.at)));
         format!(
-            "{}: {} ago, in {}{missed}; {}",
-            paint.bold("newest backup"),
+            "{} ago, in {}{missed}; {checked}",
             format_age(now, last.at),
-            escape_controls(&last.places.join(", ")),
-            checked.map_or("never checked".to_owned(), |check| format!(
-                "checked {} ago",
-                format_age(now, check.at)
-            ))
+            escape_controls(&last.places.join(", "))
         )
     });
-    let none = || format!("{}: see `nix8s backup list`", paint.red("this computer has made no backup yet"));
-    let backup = backup.or_else(|| overview.backup_schedule_s.map(|_| none()));
-    let ends = overview.machines.iter().filter_map(|(name, machine)| Some((machine.certificates_end?, name)));
-    let ends = ends.min().map(|(end, name)| {
-        let date = end.strftime("%Y-%m-%d");
-        match end < now + CERTIFICATE_WARNING {
-            true => format!(
-                "{} on {date}, the first on {name}: `nix8s apply` renews them",
-                paint.red("certificates expire")
-            ),
-            false => format!("{}: the first expires on {date}", paint.bold("certificates")),
-        }
-    });
-    let sizes = overview.machines.values().filter_map(|machine| machine.etcd_data);
-    let etcd = sizes.max_by_key(|data| data.size).map(|data| {
-        let full = if data.is_full { paint.red(", and is full: etcd is read-only") } else { String::new() };
-        format!("{}: {} MB, {} in use{full}", paint.bold("etcd"), data.size >> 20, data.used >> 20)
-    });
-    let authority = overview.authority_end.filter(|end| *end < now + AUTHORITY_WARNING).map(|end| {
-        let end = end.strftime("%Y-%m-%d");
-        format!(
-            "{} on {end}: run `nix8s doctor` for the rotation steps",
-            paint.red("the certificate authority expires")
-        )
-    });
-    etcd.into_iter().chain(backup).chain(ends).chain(authority).collect()
+    let backup = backup
+        .or_else(|| newest.map(|at| format!("{} ago, by another computer", format_age(now, at))))
+        .or_else(|| {
+            overview
+                .backup_schedule_s
+                .map(|_| format!("{}: see `nix8s backup list`", paint.red("none is known")))
+        });
+    lines.extend(backup.map(|text| ("newest backup", text)));
+    let expiry = health.and_then(health::find_first_expiry);
+    lines.extend(
+        expiry.map(|end| ("certificates", format!("the first expires on {}", end.strftime("%Y-%m-%d")))),
+    );
+    lines.into_iter().map(|(name, text)| format!("{}: {text}", paint.bold(name))).collect()
 }
 
 /// Returns two lines for each running release of NixOS or Kubernetes whose support has ended or ends soon.
@@ -209,9 +232,8 @@ fn format_reconcilers(all: &[ReconcilerStatus], now: Timestamp, paint: Paint) ->
     all.iter().map(line).collect()
 }
 
-/// The first line of a status, for example
-/// `prod: k3s v1.34.1, 3 control planes and 12 workers: 14 ready, 1 error. Looked at …`
-fn format_headline(overview: &Overview, now: Option<Timestamp>, paint: Paint) -> String {
+/// The first line of a status, for example `prod is unhealthy: 14 Ready, 1 Unreachable. k3s v1.34.1 on 3 control planes and …`
+pub fn format_headline(overview: &Overview, now: Option<Timestamp>, paint: Paint) -> String {
     let is_there = |machine: &&MachineOverview| machine.stage != Stage::Gone;
     let role = |role| {
         let is_in = |machine: &&MachineOverview| machine.joined_as.or(machine.role) == Some(role);
@@ -223,14 +245,17 @@ fn format_headline(overview: &Overview, now: Option<Timestamp>, paint: Paint) ->
         kinds.push(format!("{} outside Kubernetes", pluralise(role(Role::None), "machine")));
     }
     let mut stages: BTreeMap<Stage, usize> = BTreeMap::new();
-    for machine in overview.machines.values() {
+    for (_, machine) in
+        overview.machines.iter().filter(|(name, _)| health::find_machine_health(overview, name).is_none())
+    {
         *stages.entry(machine.stage).or_default() += 1;
     }
-    let mut stages: Vec<String> = stages
-        .iter()
-        .map(|(stage, n)| choose_stage_paint(*stage)(paint, format!("{} {stage}", format_thousands(*n))))
-        .collect();
-    stages.extend(overview.machines.is_empty().then(|| "no machines".to_owned()));
+    let mut counts =
+        overview.health.as_ref().map(|health| health::count_statuses(health, paint)).unwrap_or_default();
+    counts.extend(stages.iter().map(|(stage, n)| format!("{} in the stage {stage}", format_thousands(*n))));
+    counts.extend(counts.is_empty().then(|| "no machines".to_owned()));
+    let (verdict, category) = health::describe_verdict(overview.health.as_ref());
+    let at = find_time(overview);
     let todo = match overview.steps {
         _ if overview.waits.iter().any(|wait| wait.cause == Cause::Unfinished) => {
             paint.red(" A restore, recovery or rotation is unfinished.")
@@ -240,23 +265,22 @@ fn format_headline(overview: &Overview, now: Option<Timestamp>, paint: Paint) ->
         steps => format!(" {} are pending.", pluralise(steps, "step")),
     };
     // An older observation may no longer be true, so its date is shown as well.
-    let ago = now
-        .filter(|now| *now > overview.at + STALE_AGE)
-        .map(|now| format!(", {} ago", format_age(now, overview.at)));
+    let ago = now.filter(|now| *now > at + STALE_AGE).map(|now| format!(", {} ago", format_age(now, at)));
     format!(
-        "{}: {} {}, {}: {}. As of {}{}.{todo}",
+        "{} {}: {}. {} {} on {}, as of {}{}.{todo}",
         paint.bold(&overview.cluster),
+        health::choose_paint(category)(paint, verdict.to_owned()),
+        counts.join(", "),
         overview.distribution,
         format_versions(overview),
         crate::report::words::format_sentence_list(&kinds),
-        stages.join(", "),
-        format_date(overview.at),
+        format_date(at),
         ago.unwrap_or_default(),
     )
 }
 
 /// An observation that is older than this is printed with its age.
-const STALE_AGE: SignedDuration = SignedDuration::from_mins(2);
+pub const STALE_AGE: SignedDuration = SignedDuration::from_mins(2);
 
 /// Formats the configured Kubernetes version. During an upgrade, the oldest running version precedes it, as in `1.34 → 1.35`.
 pub fn format_versions(overview: &Overview) -> String {
@@ -269,24 +293,40 @@ pub fn format_versions(overview: &Overview) -> String {
     }
 }
 
+/// Whether a machine has a health problem or a failed step, is cordoned, or is not in the stage `ready`.
+pub fn is_unwell(overview: &Overview, name: &MachineName) -> bool {
+    let machine = &overview.machines[name];
+    let has_problem =
+        overview.health.as_ref().is_some_and(|health| health.list_problems_of(name).next().is_some());
+    has_problem
+        || machine.stage != Stage::Ready
+        || machine.cordoned
+        || !machine.errors.is_empty()
+        || health::find_machine_health(overview, name).is_some_and(|health| health.status != Status::Ready)
+}
+
 fn select_shown_machines(overview: &Overview, detail: Detail) -> Vec<(&MachineName, &MachineOverview)> {
     let all = detail == Detail::Verbose || overview.machines.len() <= MACHINES_MAX;
-    let unwell = |machine: &MachineOverview| {
-        machine.stage != Stage::Ready || machine.cordoned || !machine.errors.is_empty()
-    };
-    let mut shown: Vec<_> = overview.machines.iter().filter(|(_, machine)| all || unwell(machine)).collect();
+    let mut shown: Vec<_> =
+        overview.machines.iter().filter(|(name, _)| all || is_unwell(overview, name)).collect();
     shown.sort_by(|(a, _), (b, _)| compare_naturally(a.as_str(), b.as_str()));
     shown
 }
 
 fn render_machine_table(
+    overview: &Overview,
     shown: &[(&MachineName, &MachineOverview)],
-    now: Timestamp,
+    detail: Detail,
     paint: Paint,
 ) -> Vec<String> {
-    let rows: Vec<Vec<Cell>> = shown.iter().map(|(name, machine)| build_row(name, machine, now)).collect();
-    let table =
-        table::render(&["MACHINE", "ROLE", "STAGE", "SINCE", "VERSION", "SYSTEM"], &rows, "  ", paint);
+    let now = overview.at;
+    let mut headings = vec!["MACHINE", "ROLE", "STATUS", "MEMORY", "DISK", "UPTIME", "VERSION", "STAGE"];
+    headings.extend(["SINCE", "SYSTEM"].iter().filter(|_| detail == Detail::Verbose));
+    let rows: Vec<Vec<Cell>> = shown
+        .iter()
+        .map(|(name, _)| build_row(overview, name).into_iter().take(headings.len()).collect())
+        .collect();
+    let table = table::render(&headings, &rows, "  ", paint);
     let mut lines = table.into_iter();
     let mut out: Vec<String> = lines.next().into_iter().collect();
     for (line, (_, machine)) in lines.zip(shown) {
@@ -312,7 +352,8 @@ fn render_machine_table(
     out
 }
 
-fn build_row(name: &MachineName, machine: &MachineOverview, now: Timestamp) -> Vec<Cell> {
+/// The role of a machine, with a pending change.
+pub fn format_role(machine: &MachineOverview) -> String {
     let named = |role| match role {
         Some(Role::ControlPlane) => "control plane",
         Some(Role::Worker) => "worker",
@@ -322,6 +363,44 @@ fn build_row(name: &MachineName, machine: &MachineOverview, now: Timestamp) -> V
     let role = named(machine.role);
     let role =
         machine.joined_as.map_or_else(|| role.to_owned(), |is| format!("{} -> {role}", named(Some(is))));
+    format!("{role}{}", format_removal_suffix(machine))
+}
+
+/// The stage of a machine at the last run. The stage `ready` is left out if the machine is known not to be Ready any more.
+pub fn describe_stage(overview: &Overview, name: &MachineName) -> String {
+    let machine = &overview.machines[name];
+    let status = health::find_machine_health(overview, name).map(|health| health.status);
+    let is_overtaken = machine.stage == Stage::Ready && status.is_some_and(|status| status != Status::Ready);
+    let is_stuck = machine
+        .stage
+        .time_limit()
+        .is_some_and(|limit| overview.at.duration_since(machine.since).unsigned_abs() > limit);
+    let words = [
+        (machine.stage.as_str(), !is_overtaken),
+        ("stuck", is_stuck),
+        ("cordoned", machine.cordoned),
+        ("outdated", is_outdated(machine)),
+    ];
+    words.into_iter().filter_map(|(word, applies)| applies.then_some(word)).collect::<Vec<_>>().join(", ")
+}
+
+/// Whether a machine runs another system than the configuration describes.
+pub fn is_outdated(machine: &MachineOverview) -> bool {
+    machine.system.as_ref().zip(machine.wanted.as_ref()).is_some_and(|(running, wanted)| running != wanted)
+}
+
+pub fn build_stage_cell(overview: &Overview, name: &MachineName) -> Cell {
+    match classify_stage(overview.machines[name].stage) {
+        StageCategory::Good => Cell::painted(describe_stage(overview, name), |paint, text| paint.dim(text)),
+        category => Cell::painted(describe_stage(overview, name), health::choose_paint(category)),
+    }
+}
+
+fn build_row(overview: &Overview, name: &MachineName) -> Vec<Cell> {
+    let (machine, health) = (&overview.machines[name], health::find_machine_health(overview, name));
+    let resources = health.and_then(|health| health.resources);
+    let format_percent =
+        |percent: Option<u8>| Cell::new(percent.map(|percent| format!("{percent}%")).unwrap_or_default());
     let short =
         |path: &Option<nix8s_core::model::StorePath>| path.as_ref().map(|path| path.short().to_owned());
     let system = match (short(&machine.system), short(&machine.wanted)) {
@@ -332,13 +411,14 @@ fn build_row(name: &MachineName, machine: &MachineOverview, now: Timestamp) -> V
     };
     vec![
         Cell::painted(name.as_str(), |paint, text| paint.bold(text)),
-        Cell::new(format!("{role}{}", format_removal_suffix(machine))),
-        Cell::painted(
-            format!("{}{}", machine.stage, if machine.cordoned { ", cordoned" } else { "" }),
-            choose_stage_paint(machine.stage),
-        ),
-        Cell::new(format_time_in_stage(machine, now)),
+        Cell::new(format_role(machine)),
+        health::build_status_cell(health),
+        format_percent(resources.map(|it| it.memory_percent())),
+        format_percent(health.and_then(|it| it.find_fullest_disk()).map(|disk| disk.percent())),
+        Cell::new(resources.as_ref().map(health::format_uptime).unwrap_or_default()),
         Cell::new(machine.version.as_ref().map(ToString::to_string).unwrap_or_default()),
+        build_stage_cell(overview, name),
+        Cell::new(format_age(overview.at, machine.since)),
         Cell::new(system),
     ]
 }
@@ -346,21 +426,6 @@ fn build_row(name: &MachineName, machine: &MachineOverview, now: Timestamp) -> V
 /// The text after the role of a machine that is to be removed.
 pub fn format_removal_suffix(machine: &MachineOverview) -> &'static str {
     if machine.leaves && machine.role.is_some() { ", leaves" } else { "" }
-}
-
-/// How long a machine has been in its stage, and whether that is too long.
-pub fn format_time_in_stage(machine: &MachineOverview, now: Timestamp) -> String {
-    let passed = now.duration_since(machine.since);
-    let stuck = machine.stage.time_limit().is_some_and(|limit| passed.unsigned_abs() > limit);
-    format!("{}{}", format_age(now, machine.since), if stuck { " (stuck)" } else { "" })
-}
-
-fn choose_stage_paint(stage: Stage) -> fn(Paint, String) -> String {
-    match classify_stage(stage) {
-        StageCategory::Good => |paint, text| paint.green(text),
-        StageCategory::Bad => |paint, text| paint.red(text),
-        StageCategory::UnderWay => |paint, text| paint.yellow(text),
-    }
 }
 
 /// Formats a date and time in UTC.

@@ -3,6 +3,7 @@
 use std::fmt::Write;
 use std::time::Duration;
 
+use nix8s_core::health::Health;
 use nix8s_core::model::Cluster;
 use nix8s_core::planner::plan::Wait;
 use nix8s_core::state::effect::ResolvedBy;
@@ -16,6 +17,8 @@ use crate::output::Detail;
 use crate::output::Format;
 use crate::output::Output;
 use crate::report::elapsed;
+use crate::report::health::describe_verdict;
+use crate::report::health::render_problems;
 use crate::report::json::Message;
 use crate::report::json::VERSION;
 use crate::report::names::pluralise;
@@ -34,6 +37,10 @@ pub struct Run<'a> {
     pub state: &'a StateDir,
     /// Whether the run followed a saved plan or did one task, so that a plain `apply` would not resume the run.
     pub is_specific: bool,
+    /// Whether the run created the cluster, or continued its creation.
+    pub is_installation: bool,
+    /// The health at the end of the run.
+    pub health: Option<&'a Health>,
 }
 
 /// Prints how a run ended.
@@ -124,6 +131,14 @@ fn render_summary(output: &Output, run: &Run<'_>) -> String {
     if matches!(report.ending, Ending::Interrupted | Ending::TimedOut { .. } | Ending::Outdated { .. }) {
         out.extend(describe_cordons(state).map(|line| line + "\n"));
     }
+    // Otherwise the waits above name the problems.
+    if let Some(health) = run
+        .health
+        .filter(|health| report.ending == Ending::Converged && health.list_alarms().next().is_some())
+    {
+        let _ = writeln!(out, "But {name} {}:", describe_verdict(Some(health)).0);
+        out.extend(render_problems(health.list_alarms(), detail, paint).into_iter().map(|line| line + "\n"));
+    }
     if detail == Detail::Quiet {
         return out;
     }
@@ -135,7 +150,8 @@ fn render_summary(output: &Output, run: &Run<'_>) -> String {
             );
         }
         Ending::Converged => {
-            if let Some(path) = find_kubeconfig_path(state).filter(|_| report.done > 0) {
+            if let Some(path) = find_kubeconfig_path(state).filter(|_| run.is_installation && report.done > 0)
+            {
                 let _ =
                     writeln!(out, "Next, try `kubectl --kubeconfig {} get nodes`.", abbreviate_home(&path));
                 let _ = writeln!(out, "`nix8s kubeconfig --merge` adds the cluster to your own kubeconfig.");

@@ -1,5 +1,7 @@
 //! The state of the reconcile loop, built from its progress events and served by the HTTP routes.
 
+use crate::report::waits::needs_user;
+
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::Mutex;
@@ -162,16 +164,13 @@ impl Board {
     }
 
     /// The number of waits that need user action.
-    pub fn count_waits_for_user(&self) -> u64 {
-        // Other waits end automatically: machines return, time passes, earlier steps are completed.
-        let person = |cause: Cause| match cause.resolved_by() {
-            ResolvedBy::Approval => true,
-            ResolvedBy::Outside => {
-                !matches!(cause, Cause::Silent | Cause::NotThereYet | Cause::Unknown | Cause::NotReady)
-            }
-            ResolvedBy::Info | ResolvedBy::Time => false,
-        };
-        self.waits.iter().filter(|(cause, _)| person(**cause)).map(|(_, number)| number).sum()
+    pub fn count_waits_for_user(&self) -> usize {
+        let may_end_alone = |cause| matches!(cause, Cause::NotThereYet | Cause::Unknown);
+        self.plan
+            .iter()
+            .flat_map(|plan| &plan.waits)
+            .filter(|wait| needs_user(wait) && !may_end_alone(wait.cause))
+            .count()
     }
 }
 

@@ -1,12 +1,14 @@
 //! Metrics in the OpenMetrics text format, which Prometheus reads. Names are documented in docs/guides/run.md. Counters get the
 //! suffix `_total`, and info metrics the suffix `_info`.
 //!
-//! No metric has a label for machines, because a fleet of thousands would have as many series. `status` lists machines.
+//! Only health problems have a label for machines, because a fleet of thousands would otherwise have as many series.
 
 use std::sync::atomic::AtomicU64;
 
 use nix8s_boot::news::Problem;
 use nix8s_boot::server::Counts;
+use nix8s_core::health::Health;
+use nix8s_core::health::Status;
 use nix8s_core::secret::backup::LastBackup;
 use nix8s_core::state::effect::Cause;
 use nix8s_core::state::effect::EffectKind;
@@ -21,6 +23,7 @@ use prometheus_client::registry::Registry;
 
 use super::board::Board;
 use super::board::StepResult;
+use crate::report::health::find_first_expiry;
 use crate::report::waits::format_cause_for_json;
 
 /// The content type of [`render`]'s text.
@@ -105,6 +108,7 @@ pub fn render(board: &Board, overview: Option<&Overview>) -> String {
         register_gauge(&mut all, "nix8s_git_current", current, i64::from(git.problem.is_none()));
     }
     register_backups_and_certificates(&mut all, overview);
+    register_health(&mut all, overview.and_then(|overview| overview.health.as_ref()));
     let ended = Family::<StepLabels, Counter<u64, AtomicU64>>::default();
     // These series start at 0: alerts use `increase`, which Prometheus does not see in a series that begins with 1.
     for kind in [EffectKind::BackUp, EffectKind::CheckBackup] {
@@ -134,8 +138,53 @@ pub fn render(board: &Board, overview: Option<&Overview>) -> String {
     text
 }
 
+/// How many problems get a series. `nix8s_machines_by_status` counts all machines.
+const PROBLEM_SERIES_MAX: usize = 100;
+
+/// Registers the health record. A fact that is unknown has no series, so that no alert takes it for a failure or a success.
+fn register_health(all: &mut Registry, health: Option<&Health>) {
+    let checked = to_unix_seconds(health.map(|health| health.at));
+    register_gauge(
+        all,
+        "nix8s_last_health_timestamp_seconds",
+        "Time of the last health check (Unix time), 0 if never",
+        checked,
+    );
+    let Some(health) = health.filter(|health| !health.machines.is_empty()) else { return };
+    let facts = [
+        ("nix8s_healthy", "1 if the cluster is healthy", Some(health.is_healthy())),
+        ("nix8s_api_up", "1 if the service reaches an API server", health.is_api_up),
+        ("nix8s_etcd_quorum", "1 if etcd has a quorum", health.etcd.map(|etcd| etcd.has_quorum)),
+    ];
+    for (name, help, fact) in facts {
+        fact.into_iter().for_each(|fact| register_gauge(all, name, help, fact.into()));
+    }
+    let machines = Family::<[(&str, String); 1], Gauge>::default();
+    for status in Status::ALL {
+        let count = i64::try_from(health.count_machines(status)).unwrap_or(i64::MAX);
+        machines.get_or_create(&[("status", status.to_string())]).set(count);
+    }
+    all.register("nix8s_machines_by_status", "Members by status", machines);
+    let problems = Family::<[(&str, String); 3], Gauge>::default();
+    // The problems of the cluster must not be crowded out by those of many machines.
+    let (of_cluster, of_machines): (Vec<_>, Vec<_>) =
+        health.problems.iter().partition(|problem| problem.machine.is_none());
+    for problem in of_cluster.into_iter().chain(of_machines).take(PROBLEM_SERIES_MAX) {
+        let machine = problem.machine.as_ref().map(ToString::to_string).unwrap_or_default();
+        // Alerts have a label `severity` of their own.
+        let labels = [
+            ("kind", problem.kind.to_string()),
+            ("level", problem.severity.to_string()),
+            ("machine", machine),
+        ];
+        problems.get_or_create(&labels).set(1);
+    }
+    all.register("nix8s_health_problem", "1 for each health problem", problems);
+}
+
 fn register_backups_and_certificates(all: &mut Registry, overview: Option<&Overview>) {
     let backup = overview.and_then(|overview| overview.backup.as_ref());
+    let health = overview.and_then(|overview| overview.health.as_ref());
     let last = "Time of the newest backup that is in every destination (Unix time), 0 if none is known";
     register_gauge(
         all,
@@ -150,10 +199,13 @@ fn register_backups_and_certificates(all: &mut Registry, overview: Option<&Overv
     let text = "Configured time between backups, a day if there is no schedule";
     register_gauge(all, "nix8s_backup_interval_seconds", text, schedule.unwrap_or(24 * 3600));
     let machines_of = overview.into_iter().flat_map(|overview| overview.machines.values());
-    let ends = machines_of.filter_map(|machine| machine.certificates_end).min();
+    let ends = health
+        .and_then(find_first_expiry)
+        .or_else(|| machines_of.filter_map(|machine| machine.certificates_end).min());
     let first = "Time when the first control plane certificate expires (Unix time), 0 if not known";
     register_gauge(all, "nix8s_certificates_end_timestamp_seconds", first, to_unix_seconds(ends));
-    let authority = to_unix_seconds(overview.and_then(|overview| overview.authority_end));
+    let authority =
+        to_unix_seconds(health.and_then(|health| health.authority_end).or_else(|| overview?.authority_end));
     let text = "Time when the certificate authority expires (Unix time), 0 if not known";
     register_gauge(all, "nix8s_authority_end_timestamp_seconds", text, authority);
 }

@@ -87,7 +87,7 @@ fn waits_that_only_the_user_can_end_are_counted() {
         &planned_with(&[Cause::Silent, Cause::BackOff, Cause::Skipped, Cause::Earlier]),
         at(5),
     );
-    assert_eq!(board.count_waits_for_user(), 0);
+    assert_eq!(board.count_waits_for_user(), 1, "no machine switches itself on");
     board.record_progress(
         &planned_with(&[Cause::NeedsErase, Cause::GivenUp, Cause::GivenUp, Cause::WrongKey]),
         at(5),

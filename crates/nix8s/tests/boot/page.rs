@@ -241,3 +241,36 @@ fn a_machine_goes_from_power_on_to_ready_while_the_page_shows_it() {
     browser.click("#approve");
     browser.wait_for_state("lab-n-5e0001", "ready");
 }
+
+#[test]
+fn a_machine_without_power_leads_the_page_and_has_a_page_of_its_own() {
+    let Some(mut browser) = Browser::open() else {
+        return nix8s_lab::report_skipped("Chromium is not installed");
+    };
+    let dir = tempfile::tempdir().unwrap();
+    let members = "one: { node: server, ip: 10.0.0.11 }, two: { node: server, role: worker, ip: 10.0.0.12 }";
+    let configuration = format!(
+        "nodes: {{ server: {{ role: control-plane, install: {{ disk: /dev/vda }} }} }}\nclusters: {{ lab: {{ version: '1.36', members: {{ {members} }} }} }}"
+    );
+    fs::write(dir.path().join("nix8s.yaml"), configuration).unwrap();
+    assert!(nix8s(&dir).args(["apply", "--simulate", "--yes"]).output().unwrap().status.success());
+    assert!(nix8s(&dir).args(["simulate", "power-off", "two"]).output().unwrap().status.success());
+    let mut run = nix8s(&dir);
+    run.args(["run", "--simulate", "--pace", "1", "--listen", "127.0.0.1:0", "-q"]).stdout(Stdio::null());
+    let served = Served::wait(dir, run, String::new());
+    browser.go(&format!("http://{}/", served.page));
+    browser.wait_for_state("lab-two", "Unreachable");
+    assert_eq!(browser.ask("document.querySelector('h1').innerText"), "lab is unhealthy");
+    assert_eq!([browser.overflow(375), browser.overflow(1280)], [0, 0]);
+    browser.click("a[href$='/machines/lab-one']");
+    assert_eq!(browser.ask("document.querySelector('h1').innerText"), "lab-one is Ready");
+    assert_eq!(browser.ask("document.querySelectorAll('meter').length"), 3);
+    assert!(
+        ["KubeletReady", "initialise the cluster"].iter().all(|text| browser.text().contains(text)),
+        "{}",
+        browser.text()
+    );
+    assert_eq!([browser.overflow(375), browser.overflow(1280)], [0, 0]);
+    let unknown = ask(&served.page, "GET /clusters/lab/machines/lab-three", &[], "");
+    assert!(unknown.starts_with("HTTP/1.1 404"), "{unknown}");
+}

@@ -69,7 +69,7 @@ fn ctrl_c_once_finishes_running_steps_and_the_next_apply_resumes() {
     assert_eq!(rest.matches("\"kind\":\"install\"").count(), 3, "what ran was finished: {rest}");
     assert!(!rest.contains("step-started"), "nothing new was begun: {rest}");
     assert!(rest.contains("\"ending\":\"interrupted\""), "{rest}");
-    assert!(project.run(&["status", "--simulate"]).stdout.contains("prod: "));
+    assert!(project.run(&["status", "--simulate"]).stdout.starts_with("prod "));
     let ran = project.run(&["apply", "--simulate", "--yes"]);
     assert_eq!(ran.code, 0, "{}", ran.all());
 }

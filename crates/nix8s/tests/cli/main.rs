@@ -3,6 +3,7 @@
 #![expect(clippy::unwrap_used, reason = "a test says by a panic that it failed")]
 
 mod advice;
+mod alerts;
 mod apply;
 mod backup;
 mod bmc;
@@ -22,6 +23,7 @@ mod former_tokens;
 mod gates;
 mod git;
 mod hardware;
+mod health;
 mod hostile;
 mod import;
 mod init;

@@ -53,7 +53,7 @@ fn a_backup_from_before_all_rotations_is_restored_with_every_distribution() {
             "{}",
             restored.all()
         );
-        assert!(run_checked(&project, "status --simulate -q").contains("4 ready"), "{distribution}");
+        assert!(run_checked(&project, "status --simulate -q").contains("4 Ready"), "{distribution}");
         assert!(
             !run_checked(&project, "events --simulate -o json").contains("token@"),
             "events contain no secret"

@@ -68,7 +68,7 @@ fn every_distribution_recovers_and_the_lost_machines_join_again() {
             run_checked(&project, &format!("simulate power-on {machine}"));
         }
         run_checked(&project, "apply --simulate --yes -q");
-        assert!(run_checked(&project, "status --simulate -q").contains("6 ready"), "{distribution}");
+        assert!(run_checked(&project, "status --simulate -q").contains("6 Ready"), "{distribution}");
     }
 }
 

@@ -14,6 +14,7 @@ const LEFT_OUT: &[&str] = &[
     layout::LOG,
     layout::SNAPSHOT,
     layout::OVERVIEW,
+    layout::HEALTH,
     layout::LAST_OBSERVATION,
     layout::LOCK,
     layout::HEARTBEAT,

@@ -13,6 +13,7 @@ mod objects;
 mod pod;
 #[cfg(test)]
 mod tests;
+mod vitals;
 
 use std::collections::BTreeMap;
 use std::collections::BTreeSet;
@@ -33,6 +34,7 @@ use nix8s_core::objects::ObjectKind;
 use nix8s_core::state::effect::MetadataPatch;
 use nix8s_core::state::observed::ObservedApi;
 use nix8s_core::state::observed::ObservedNode;
+use nix8s_core::state::vitals::ApiVitals;
 use tokio::sync::Semaphore;
 
 use crate::port::EvictionOutcome;
@@ -162,6 +164,13 @@ impl Kube for Api {
             (None, None)
         };
         Ok(ObservedApi { nodes, kubeadm, endpoint, ..ObservedApi::default() })
+    }
+
+    async fn read_vitals(&self, server: Option<&str>) -> Result<ApiVitals, KubeError> {
+        // A new client makes a new connection, which a firewall may refuse although it keeps an open one.
+        let text = self.store.read(KUBECONFIG).ok().flatten().unwrap_or_default();
+        let client = client::from_kubeconfig(&text, server).await;
+        vitals::read_vitals(&client.map_err(|why| KubeError::NotAccepted { message: why.to_string() })?).await
     }
 
     async fn get_node(&self, node: &MachineName) -> Result<Option<ObservedNode>, KubeError> {

@@ -49,6 +49,14 @@ const TAINTS_OF_KUBERNETES: &[&str] = &[
 /// Every node whose name could be a machine's. The API server must not answer from its cache (`resourceVersion=0`),
 /// because the next observation has to include the changes of a run.
 pub async fn list_nodes(client: &Client) -> Result<BTreeMap<MachineName, ObservedNode>, KubeError> {
+    convert_nodes(client, parse_node_status).await
+}
+
+/// Lists the nodes page by page, and keeps only what `convert` returns for each.
+pub async fn convert_nodes<T>(
+    client: &Client,
+    convert: impl Fn(&Node) -> Result<T, KubeError>,
+) -> Result<BTreeMap<MachineName, T>, KubeError> {
     let api: Api<Node> = Api::all(client.clone());
     let mut seen = BTreeMap::new();
     let mut page = ListParams::default().limit(PAGE_SIZE);
@@ -56,7 +64,7 @@ pub async fn list_nodes(client: &Client) -> Result<BTreeMap<MachineName, Observe
         let list = api.list(&page).await.map_err(|why| failure::classify_error("list of nodes", &why))?;
         for node in &list.items {
             if let Ok(name) = node.metadata.name.as_deref().unwrap_or_default().parse() {
-                seen.insert(name, self::parse_node_status(node)?);
+                seen.insert(name, convert(node)?);
             }
         }
         match list.metadata.continue_.filter(|token| !token.is_empty()) {

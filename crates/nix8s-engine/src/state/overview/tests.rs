@@ -41,6 +41,7 @@ fn a_machine_whose_step_has_started_no_longer_waits() {
     };
     let mut overview = Overview {
         git: None,
+        health: None,
         schema: SCHEMA,
         place: StoreLocation::default(),
         cluster: "prod".parse().unwrap(),

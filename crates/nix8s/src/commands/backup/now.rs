@@ -61,7 +61,7 @@ pub fn run(cx: &Cx<'_>, args: &NowArgs) -> Result<Exit, CliError> {
         return Err(CliError::new(ErrorKind::Usage, message));
     }
     ensure_no_restore_is_unfinished(cx, &cluster)?;
-    let last = backups::create_backup(cx, &cluster, candidates)?;
+    let last = backups::create_backup(cx, &cluster, &candidates)?;
     match cx.out.format {
         Format::Json => cx.out.print_json(&BackupNowOutput { version: VERSION, backup: &last }),
         Format::Text => cx.out.print_data(&format!(

@@ -1,6 +1,7 @@
 //! `nix8s node show`: shows everything that is known about a machine.
 
 use std::fmt::Write;
+use std::sync::Arc;
 
 use clap_complete::engine::ArgValueCandidates;
 use nix8s_core::model::Machine;
@@ -14,15 +15,21 @@ use serde::Deserialize;
 use crate::catch_up;
 use crate::context::Cx;
 use crate::context::complete;
+use crate::context::known_clusters;
 use crate::context::known_clusters::RecordedMachine;
 use crate::context::state_dir;
 use crate::error::CliError;
 use crate::error::Exit;
 use crate::json::machines::NodeShowOutput;
+use crate::operations::health::HealthArgs;
+use crate::operations::health::HealthAsker;
+use crate::operations::health::print_not_asked;
+use crate::output::Detail;
 use crate::output::Format;
 use crate::output::Paint;
 use crate::output::escape_controls;
 use crate::report::event;
+use crate::report::health;
 use crate::report::json::VERSION;
 use crate::report::status;
 use crate::report::waits;
@@ -42,6 +49,8 @@ pub struct ShowArgs {
     /// The machine's name (prod-w1), or its member name (w1) if that name is unique
     #[arg(add = ArgValueCandidates::new(complete::list_machines))]
     node: String,
+    #[command(flatten)]
+    health: HealthArgs,
 }
 
 /// A machine's configuration, as stored in `nodes/<node>/config.json`.
@@ -52,8 +61,14 @@ struct StoredConfig {
 
 /// Shows a machine.
 pub fn run(cx: &Cx<'_>, args: &ShowArgs) -> Result<Exit, CliError> {
-    let ShowArgs { node } = args;
-    let found = catch_up::find_machine(cx, node)?;
+    let ShowArgs { node, health } = args;
+    let mut found = if health.offline {
+        known_clusters::find_machine(cx, node)?
+    } else {
+        catch_up::find_machine(cx, node)?
+    };
+    let overviews = std::slice::from_mut(Arc::make_mut(&mut found.overview));
+    print_not_asked(cx, &HealthAsker::new(cx, *health).update_overviews(overviews, Some(&found.machine)));
     let unreadable = |error| state_dir::explain_io_error(&found.cluster.state, error);
     let store = &*found.cluster.state;
     let config = store.read(&layout::config_path(&found.machine)).map_err(unreadable)?;
@@ -83,6 +98,8 @@ pub fn run(cx: &Cx<'_>, args: &ShowArgs) -> Result<Exit, CliError> {
             cluster: &found.cluster.name,
             machine: &found.machine,
             overview: &found.overview.machines[&found.machine],
+            health: health::find_machine_health(&found.overview, &found.machine),
+            problems: health::list_problems_near(&found.overview, &found.machine),
             configured: config.map(|config| config.machine),
             marked_for_removal: marked,
             rebuild: history.rebuild,
@@ -107,6 +124,32 @@ pub fn run(cx: &Cx<'_>, args: &ShowArgs) -> Result<Exit, CliError> {
     Ok(Exit::Done)
 }
 
+fn describe_health(found: &RecordedMachine) -> Vec<(&'static str, String)> {
+    let Some((cluster, machine)) =
+        found.overview.health.as_ref().zip(health::find_machine_health(&found.overview, &found.machine))
+    else {
+        return Vec::new();
+    };
+    let mut lines =
+        vec![("status", format!("{}, as of {}", machine.status, status::format_date(cluster.at)))];
+    lines.extend(
+        machine.conditions.iter().map(|it| ("condition", health::describe_condition(it, cluster.at))),
+    );
+    if let Some(resources) = &machine.resources {
+        lines.push(("uptime", health::format_uptime(resources)));
+        lines.push(("load", health::describe_load(resources)));
+        lines.push(("memory", health::describe_memory(resources)));
+    }
+    lines.extend(
+        machine
+            .disks
+            .iter()
+            .map(|disk| ("file system", format!("{}: {}", disk.path, health::describe_disk(disk)))),
+    );
+    lines.extend(health::describe_parts(machine));
+    lines
+}
+
 fn render_machine(
     found: &RecordedMachine,
     machine: Option<&Machine>,
@@ -121,6 +164,7 @@ fn render_machine(
     let mut line = |name: &str, value: String| {
         let _ = writeln!(out, "  {} {}", paint.dim(format_args!("{name:12}")), escape_controls(&value));
     };
+    describe_health(found).into_iter().for_each(|(name, value)| line(name, value));
     line("cluster", found.cluster.name.to_string());
     let role = is.role.map_or("no longer in the configuration".to_owned(), |role| role.to_string());
     line("role", is.joined_as.map_or_else(|| role.clone(), |joined| format!("{joined}, to become {role}")));
@@ -162,7 +206,17 @@ fn render_machine(
         line("blocked", waits::describe_wait(wait));
     }
     let head = paint.bold(&found.machine);
-    let mut text = format!("{head}\n{out}");
+    let problems = health::render_problems(
+        health::list_problems_near(&found.overview, &found.machine),
+        Detail::Verbose,
+        paint,
+    );
+    let problems: String = problems
+        .iter()
+        .map(|line| format!("{line}\n"))
+        .chain((!problems.is_empty()).then(|| "\n".to_owned()))
+        .collect();
+    let mut text = format!("{head}\n{problems}{out}");
     if !events.is_empty() {
         let _ = writeln!(text, "\n  {}", paint.bold("last events"));
         for event in events {

@@ -5,10 +5,13 @@ use nix8s_core::planner::plan::Wait;
 use nix8s_engine::execute::Answer;
 use nix8s_engine::execute::run_health_checks_once;
 use nix8s_engine::observe::survey::find_unfinished_procedure;
+use nix8s_engine::state::overview;
+use nix8s_engine::state::overview::Overview;
 
 use super::render_overviews;
 use crate::cluster::OpenCluster;
 use crate::context::Cx;
+use crate::context::known_clusters;
 use crate::context::project;
 use crate::context::state_dir;
 use crate::error::CliError;
@@ -20,15 +23,24 @@ use crate::output::escape_controls;
 use crate::report::gates;
 use crate::report::json::VERSION;
 
-/// Prints the last observation, and the results of the health checks.
-pub fn run(cx: &Cx<'_>, cluster: Option<&str>) -> Result<Exit, CliError> {
-    let fleet = project::load_fleet(cx)?;
-    let (mut overviews, mut all) = (Vec::new(), Vec::new());
-    let mut unfinished = Vec::new();
+/// Reads the last observations of the selected clusters of this project.
+pub fn read_overviews(cx: &Cx<'_>, cluster: Option<&str>) -> Result<Vec<Overview>, CliError> {
+    let fleet = known_clusters::try_load_fleet(cx).map_or_else(|| project::load_fleet(cx), Ok)?;
+    let mut overviews = Vec::new();
     for cluster in project::select_clusters(&fleet, cluster)? {
         let state = state_dir::open_to_read(cx, &cluster.name)?;
-        let overview = nix8s_engine::state::overview::read(&*state);
-        overviews.extend(overview.map_err(|error| state_dir::explain_io_error(&state, error))?);
+        overviews
+            .extend(overview::read(&*state).map_err(|error| state_dir::explain_io_error(&state, error))?);
+    }
+    Ok(overviews)
+}
+
+/// Prints the status, and the results of the health checks.
+pub fn run(cx: &Cx<'_>, cluster: Option<&str>, overviews: &[Overview]) -> Result<Exit, CliError> {
+    let fleet = project::load_fleet(cx)?;
+    let (mut all, mut unfinished) = (Vec::new(), Vec::new());
+    for cluster in project::select_clusters(&fleet, cluster)? {
+        let state = state_dir::open_to_read(cx, &cluster.name)?;
         let history = state_dir::read_history(&state)?;
         let asked = OpenCluster::new(cx, &cluster, &state).read(async |world| {
             let (asked, record) =
@@ -46,16 +58,13 @@ pub fn run(cx: &Cx<'_>, cluster: Option<&str>) -> Result<Exit, CliError> {
                 .collect();
             cx.out.print_json(&ProbeOutput {
                 version: VERSION,
-                clusters: &overviews,
+                clusters: overviews,
                 health: gates,
                 unfinished: &unfinished,
             });
         }
         Format::Text => {
-            let mut text = render_overviews(cx, &overviews);
-            if !text.is_empty() {
-                text.insert_str(0, "The table shows the state after the last run. The health checks below the table are current.\n");
-            }
+            let mut text = render_overviews(cx, overviews);
             for (cluster, asked) in &all {
                 if !text.is_empty() {
                     text.push('\n');

@@ -6,11 +6,7 @@ use nix8s_engine::state::overview::Overview;
 
 use crate::report::names::format_thousands;
 use crate::report::names::pluralise;
-
-/// Whether a machine runs another system than the configuration describes.
-pub fn is_outdated(machine: &MachineOverview) -> bool {
-    machine.system.as_ref().zip(machine.wanted.as_ref()).is_some_and(|(running, wanted)| running != wanted)
-}
+use crate::report::status::is_outdated;
 
 /// The most important change with its progress, such as "Upgrading to 1.35: 2 of 5 machines done".
 pub fn describe_activity(overview: &Overview, is_running: bool) -> String {
@@ -44,7 +40,11 @@ pub fn describe_activity(overview: &Overview, is_running: bool) -> String {
             format!("The removal of {machines} is pending")
         };
     } else {
-        return format!("{progress} ready and up to date");
+        return if done == staying.len() {
+            "All machines are up to date".to_owned()
+        } else {
+            "No change is pending".to_owned()
+        };
     };
     format!("{}: {progress} done", if is_running { running } else { pending })
 }

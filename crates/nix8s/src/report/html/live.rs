@@ -13,6 +13,7 @@ use super::render_cluster;
 use super::render_document;
 use super::render_heading;
 use super::render_history;
+use super::render_state;
 use crate::report::html::navigation::Reader;
 use crate::report::html::navigation::render_bar;
 use crate::report::names::pluralise;
@@ -64,42 +65,43 @@ pub struct BootingMachine {
 /// The start page.
 pub fn render_home(home: &Home<'_>) -> String {
     let Home { reader, notice, clusters, unseen, found, boots, wrong } = home;
-    let head = html! {
-        script src="/live.js" defer {}
-        noscript { meta http-equiv="refresh" content="15"; }
-    };
     let title = match clusters.as_slice() {
         [one] if unseen.is_empty() => format!("nix8s: {}", one.overview.cluster),
         _ => "nix8s".to_owned(),
     };
-    let body = html! {
-        (render_bar(*reader))
-        p.notice.bad-edge #lost hidden { "The server does not answer, so this page may be out of date." }
-        div #live {
-            @if let Some(notice) = notice { p.notice.good-edge role="status" { (super::render_prose(notice)) } }
-            @for wrong in wrong { p.notice.bad-edge { (super::render_prose(wrong)) } }
-            @if let [one] = clusters.as_slice() { header { (render_heading(one)) } }
-            main {
-                (render_new_machines(found, *reader))
-                @for name in unseen {
-                    h2 { (name) }
-                    p.soft { "It has not been checked yet: " code { "nix8s apply" } " installs it." }
-                }
-                @match clusters.as_slice() {
-                    [one] => { (render_cluster_details(one, boots)) },
-                    several => {
-                        (render_network_boot(boots))
-                        @for page in several { (render_cluster_summary(page)) }
-                    },
-                }
+    let content = html! {
+        @if let Some(notice) = notice { p.notice.good-edge role="status" { (super::render_prose(notice)) } }
+        @for wrong in wrong { p.notice.bad-edge { (super::render_prose(wrong)) } }
+        @if let [one] = clusters.as_slice() { header { (render_heading(one)) } }
+        main {
+            (render_new_machines(found, *reader))
+            @for name in unseen {
+                h2 { (name) }
+                p.soft { "It has not been checked yet: " code { "nix8s apply" } " installs it." }
+            }
+            @match clusters.as_slice() {
+                [one] => { (render_cluster_details(one, boots)) },
+                several => {
+                    (render_network_boot(boots))
+                    @for page in several { (render_cluster_summary(page)) }
+                },
             }
         }
     };
-    render_document(&title, &head, &body)
+    render_live_page(&title, *reader, &content)
 }
 
 /// The page of a single cluster.
 pub fn render_cluster_page(page: &Page<'_>, reader: Reader<'_>) -> String {
+    let content = html! {
+        header { (render_heading(page)) }
+        main { (render_cluster(page)) }
+    };
+    render_live_page(&format!("nix8s: {}", page.overview.cluster), reader, &content)
+}
+
+/// A page whose content updates itself.
+pub fn render_live_page(title: &str, reader: Reader<'_>, content: &Markup) -> String {
     let head = html! {
         script src="/live.js" defer {}
         noscript { meta http-equiv="refresh" content="15"; }
@@ -107,18 +109,14 @@ pub fn render_cluster_page(page: &Page<'_>, reader: Reader<'_>) -> String {
     let body = html! {
         (render_bar(reader))
         p.notice.bad-edge #lost hidden { "The server does not answer, so this page may be out of date." }
-        div #live {
-            header { (render_heading(page)) }
-            main { (render_cluster(page)) }
-        }
+        div #live { (content) }
     };
-    render_document(&format!("nix8s: {}", page.overview.cluster), &head, &body)
+    render_document(title, &head, &body)
 }
 
 fn render_cluster_details(page: &Page<'_>, boots: &[BootingMachine]) -> Markup {
     html! {
-        (parts::render_waits(page.overview))
-        (parts::render_machines(page.overview))
+        (render_state(page))
         (parts::render_plan(page.overview, page.plan))
         (render_network_boot(boots))
         (render_history(page.runs))
@@ -131,8 +129,7 @@ fn render_cluster_summary(page: &Page<'_>) -> Markup {
     html! {
         section.cluster {
             (render_heading(page))
-            (parts::render_waits(page.overview))
-            (parts::render_machines(page.overview))
+            (render_state(page))
             (render_history(page.runs.get(last..).unwrap_or_default()))
             p { a href={ "/clusters/" (page.overview.cluster) } { "Its plan and its recent runs" } }
         }

@@ -5,7 +5,9 @@
 
 mod activity;
 pub mod form;
+mod health;
 pub mod live;
+pub mod machine;
 pub mod navigation;
 mod parts;
 mod style;
@@ -15,23 +17,20 @@ mod timeline;
 
 use std::time::Duration;
 
+use jiff::Timestamp;
 use maud::DOCTYPE;
 use maud::Markup;
 use maud::PreEscaped;
 use maud::html;
 use nix8s_core::planner::plan::Step;
 use nix8s_core::state::effect::Cause;
-use nix8s_core::state::effect::Stage;
 use nix8s_core::value::size::format_duration;
 use nix8s_engine::state::overview::Overview;
 
 use crate::output::escape_controls;
-use crate::report::history::End;
 use crate::report::history::Run;
-use crate::report::names::format_thousands;
 use crate::report::names::pluralise;
 use crate::report::status;
-use crate::report::waits;
 
 /// How many runs are drawn; earlier ones have a line each.
 const RUNS_MAX: usize = 20;
@@ -52,6 +51,8 @@ pub struct Page<'a> {
     pub plan: Option<Planned<'a>>,
     /// Whether these machines are simulated.
     pub is_simulated: bool,
+    /// The current time, if a server shows the page. Only such a page can link to the pages of the machines.
+    pub served_at: Option<Timestamp>,
 }
 
 /// The steps of a plan.
@@ -104,16 +105,17 @@ pub fn render_document(title: &str, head: &Markup, body: &Markup) -> String {
 pub fn render_heading(page: &Page<'_>) -> Markup {
     let Page { overview, runs, is_simulated, .. } = page;
     html! {
-        h1 { (overview.cluster) }
+        h1 { (overview.cluster) " " (health::render_verdict(overview)) }
         p.activity { (activity::describe_activity(overview, runs.last().is_some_and(|run| run.is_under_way))) }
         p.soft {
-            (overview.distribution) " " (status::format_versions(overview)) ", as of " (status::format_date(overview.at))
+            (overview.distribution) " " (status::format_versions(overview)) ", as of " (status::format_date(status::find_time(overview)))
             @if *is_simulated { ". These machines are simulated." }
         }
         @if let Some(wait) = overview.waits.iter().find(|wait| wait.cause == Cause::Unfinished) {
             p.notice.bad-edge role="alert" { b { "All changes are blocked: " } (render_prose(&wait.text)) "." }
         }
-        (render_cards(overview, runs))
+        (health::render_age(page))
+        (health::render_cards(overview))
         @if let Some(first) = runs.first().filter(|_| page.has_earlier_runs) {
             p.soft {
                 "This page covers the runs since " (status::format_date(first.from)) ". "
@@ -126,45 +128,19 @@ pub fn render_heading(page: &Page<'_>) -> Markup {
 /// The state of a cluster, its plan, and its history.
 pub fn render_cluster(page: &Page<'_>) -> Markup {
     html! {
-        (parts::render_waits(page.overview))
-        (parts::render_machines(page.overview))
+        (render_state(page))
         (parts::render_plan(page.overview, page.plan))
         (render_history(page.runs))
     }
 }
 
-fn render_cards(overview: &Overview, runs: &[Run]) -> Markup {
-    let count = runs.iter().filter(|run| !run.is_between).count();
-    let in_stage = |stage| overview.machines.values().filter(|machine| machine.stage == stage).count();
-    let ready = in_stage(Stage::Ready);
-    let (mut done, mut failed) = (0, 0);
-    for (_, span) in runs.iter().flat_map(Run::spans) {
-        match span.end {
-            End::Done { .. } => done += 1,
-            End::Failed { .. } => failed += 1,
-            End::Unknown => {}
-        }
-    }
-    // Machines that have left are still shown, but do not count as missing.
-    let all = overview.machines.len() - in_stage(Stage::Gone);
-    let blocked = waits::count_distinct(overview.waits.iter().filter(|wait| waits::needs_user(wait)));
-    let noun =
-        |number: usize, one: &str, many: &str| if number == 1 { one.to_owned() } else { many.to_owned() };
-    let card = |number: String, words: String, class: &str| {
-        html! { div.card { b class=(class) { (number) } span { (words) } } }
-    };
+/// The problems of a cluster, its blocked steps and its machines.
+fn render_state(page: &Page<'_>) -> Markup {
+    let problems: Vec<_> = page.overview.health.iter().flat_map(|health| &health.problems).collect();
     html! {
-        div.cards {
-            (card(
-                format!("{} of {}", format_thousands(ready), format_thousands(all)),
-                "machines ready".to_owned(),
-                if ready == all { "good" } else { "warn" },
-            ))
-            (card(format_thousands(blocked), noun(blocked, "thing needs you", "things need you"), if blocked > 0 { "warn" } else { "" }))
-            (card(format_thousands(count), noun(count, "run", "runs"), ""))
-            (card(format_thousands(done), noun(done, "step done", "steps done"), ""))
-            (card(format_thousands(failed), noun(failed, "step failed", "steps failed"), if failed == 0 { "" } else { "bad" }))
-        }
+        (health::render_problems(&problems))
+        (parts::render_waits(page.overview))
+        (parts::render_machines(page))
     }
 }
 

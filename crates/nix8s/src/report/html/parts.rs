@@ -14,25 +14,29 @@ use nix8s_core::planner::plan::reword_remedies;
 use nix8s_core::state::effect::Cause;
 use nix8s_core::state::effect::FailureClass;
 use nix8s_core::state::effect::ResolvedBy;
-use nix8s_core::state::effect::Stage;
 use nix8s_core::value::format_age;
 use nix8s_engine::state::overview::MachineOverview;
 use nix8s_engine::state::overview::Overview;
 
 use crate::output::Detail;
 use crate::output::escape_controls;
+use crate::report::health::find_machine_health;
 use crate::report::history::End;
 use crate::report::history::Run;
 use crate::report::history::Span;
 use crate::report::history::Waited;
+use crate::report::html::Page;
 use crate::report::html::Planned;
-use crate::report::html::activity::is_outdated;
 use crate::report::html::format_rounded_duration;
+use crate::report::html::health::choose_class;
+use crate::report::html::health::render_gauge;
+use crate::report::html::health::render_status;
 use crate::report::html::render_prose;
 use crate::report::names;
 use crate::report::names::compare_naturally;
 use crate::report::names::pluralise;
 use crate::report::status;
+use crate::report::status::is_outdated;
 use crate::report::waits as grouped;
 use crate::report::words;
 use crate::report::words::StageCategory;
@@ -56,7 +60,7 @@ pub fn render_waits(overview: &Overview) -> Markup {
         ResolvedBy::Time | ResolvedBy::Outside => ("", "nix8s checks again by itself."),
         ResolvedBy::Info => ("", ""),
     };
-    let waits: Vec<Wait> = overview.waits.iter().map(spell_out_commands).collect();
+    let waits: Vec<Wait> = status::list_current_waits(overview).iter().map(spell_out_commands).collect();
     let mut groups = grouped::describe_groups(&waits);
     groups.sort_by_key(|(wait, _)| !grouped::needs_user(wait));
     html! {
@@ -74,21 +78,22 @@ pub fn render_waits(overview: &Overview) -> Markup {
 }
 
 /// Renders the table of machines, with the machines that have problems first.
-pub fn render_machines(overview: &Overview) -> Markup {
+pub fn render_machines(page: &Page<'_>) -> Markup {
+    let overview = page.overview;
     let mut machines: Vec<_> = overview.machines.iter().collect();
-    let well = |m: &MachineOverview| m.stage == Stage::Ready && m.errors.is_empty();
-    machines.sort_by(|(a, x), (b, y)| {
-        well(x).cmp(&well(y)).then_with(|| compare_naturally(a.as_str(), b.as_str()))
+    let is_well = |name| !status::is_unwell(overview, name);
+    machines.sort_by(|(a, _), (b, _)| {
+        is_well(a).cmp(&is_well(b)).then_with(|| compare_naturally(a.as_str(), b.as_str()))
     });
     let (first, more) = machines.split_at(machines.len().min(MACHINES_MAX));
     let more = &more[..more.len().min(LIST_MAX)];
     html! {
         h2 { "Machines" }
-        (render_machine_table(first, overview))
+        (render_machine_table(first, page))
         @if !more.is_empty() {
             details data-is="machines" {
                 summary { (pluralise(more.len(), "more machine")) }
-                (render_machine_table(more, overview))
+                (render_machine_table(more, page))
             }
         }
         @if machines.len() > MACHINES_MAX + LIST_MAX {
@@ -97,29 +102,25 @@ pub fn render_machines(overview: &Overview) -> Markup {
     }
 }
 
-fn render_machine_table(machines: &[(&MachineName, &MachineOverview)], overview: &Overview) -> Markup {
+fn render_machine_table(machines: &[(&MachineName, &MachineOverview)], page: &Page<'_>) -> Markup {
+    let overview = page.overview;
     html! {
         table {
-            thead { tr { th { "machine" } th { "address" } th { "role" } th { "stage" } th { "since" } th { "version" } th { "will change" } } }
+            thead { tr { @for heading in ["machine", "status", "role", "address", "memory", "disk", "version", "stage", "will change"] { th { (heading) } } } }
             tbody {
                 @for (name, machine) in machines {
+                    @let health = find_machine_health(overview, name);
                     tr {
-                        td { b { (name) } }
+                        td.short { b {
+                            @if page.served_at.is_some() { a href={ "/clusters/" (overview.cluster) "/machines/" (name) } { (name) } } @else { (name) }
+                        } }
+                        td.short data-is="status" { @if let Some(health) = health { (render_status(health.status)) } }
+                        td.short data-is="role" { (machine.role.map_or("leaves".to_owned(), |role| role.to_string())) }
                         td.mono.short data-is="address" { (machine.address.as_deref().unwrap_or_default()) }
-                        td data-is="role" { (machine.role.map_or("leaves".to_owned(), |role| role.to_string())) }
-                        td data-is="stage" {
-                            span class=(choose_stage_class(machine.stage)) { (machine.stage) }
-                            @for error in &machine.errors {
-                                div.small {
-                                    span.bad { (words::describe_effect_kind(error.step)) " failed" }
-                                    @if error.count > 1 { " " (error.count) " times" }
-                                    ": " (render_prose(&error.message))
-                                    @if error.class == FailureClass::Permanent { " nix8s will not retry automatically." }
-                                }
-                            }
-                        }
-                        td.short data-is="since" { (status::format_time_in_stage(machine, overview.at)) }
-                        td data-is="version" { (machine.version.as_ref().map(ToString::to_string).unwrap_or_default()) }
+                        td.short data-is="memory" { @if let Some(it) = health.and_then(|it| it.resources) { (render_gauge(it.memory_percent())) " " (it.memory_percent()) "%" } }
+                        td.short data-is="disk" { @if let Some(it) = health.and_then(|it| it.find_fullest_disk()) { (render_gauge(it.percent())) " " (it.percent()) "%" } }
+                        td.short data-is="version" { (machine.version.as_ref().map(ToString::to_string).unwrap_or_default()) }
+                        td data-is="stage" { (render_stage(overview, name)) }
                         td data-is="will change" {
                             @if is_outdated(machine) { (if machine.changes.is_empty() { "the system" } else { &machine.changes }) }
                         }
@@ -130,11 +131,23 @@ fn render_machine_table(machines: &[(&MachineName, &MachineOverview)], overview:
     }
 }
 
-fn choose_stage_class(stage: Stage) -> &'static str {
-    match classify_stage(stage) {
-        StageCategory::Good => "good",
-        StageCategory::Bad => "bad",
-        StageCategory::UnderWay => "warn",
+/// The stage of a machine, and its failed steps.
+pub fn render_stage(overview: &Overview, name: &MachineName) -> Markup {
+    let (machine, stage) = (&overview.machines[name], status::describe_stage(overview, name));
+    let class = match classify_stage(machine.stage) {
+        StageCategory::Good => "soft",
+        category => choose_class(category),
+    };
+    html! {
+        @if !stage.is_empty() { span class=(class) { (stage) } }
+        @for error in &machine.errors {
+            div.small {
+                span.bad { (words::describe_effect_kind(error.step)) " failed" }
+                @if error.count > 1 { " " (error.count) " times" }
+                ": " (render_prose(&error.message))
+                @if error.class == FailureClass::Permanent { " nix8s will not retry automatically." }
+            }
+        }
     }
 }
 

@@ -22,7 +22,7 @@ a{color:var(--info)}.activity{font-size:1.15rem;font-weight:600}
 .list{list-style:none;margin:0;padding:0}.list>li{border-left:3px solid var(--line);padding:.2rem 0 .2rem .75rem;margin:.5rem 0}
 .list>li.bad-edge{border-color:var(--bad)}.list>li.warn-edge{border-color:var(--warn)}.list>li.good-edge{border-color:var(--good)}
 table{border-collapse:collapse;width:100%}th{text-align:left;font-weight:600;color:var(--soft);font-size:.85rem;white-space:nowrap}
-.short{white-space:nowrap}
+.short{white-space:nowrap}meter{width:3.5rem;vertical-align:-.15em}.facts meter{width:7rem}
 th,td{padding:.3rem .6rem .3rem 0;border-bottom:1px solid var(--line);vertical-align:top}
 .timeline{margin:.75rem 0;border:1px solid var(--line);border-radius:.5rem;padding:.5rem .75rem .25rem;background:var(--card)}
 .row{display:grid;grid-template-columns:11rem 1fr;gap:.75rem;align-items:center;margin:.3rem 0}

@@ -81,6 +81,7 @@ fn shown(message: &str) -> String {
         runs: &runs,
         has_earlier_runs: false,
         plan: None,
+        served_at: None,
         is_simulated: true,
     })
 }
@@ -121,6 +122,7 @@ fn an_unfinished_procedure_is_announced_in_the_heading_with_its_command() {
         runs: &[],
         has_earlier_runs: false,
         plan: None,
+        served_at: None,
         is_simulated: false,
     })
     .into_string();

@@ -42,6 +42,7 @@ use jiff::Timestamp;
 use nix8s_core::model::ClusterName;
 use nix8s_core::model::Fleet;
 use nix8s_core::model::MacAddr;
+use nix8s_core::model::MachineName;
 use serde::Deserialize;
 use tokio::time::Instant;
 
@@ -208,6 +209,7 @@ fn build_router(site: Arc<Site>) -> Router {
     Router::new()
         .route("/", get(get_home))
         .route("/clusters/{name}", get(get_cluster))
+        .route("/clusters/{name}/machines/{machine}", get(get_machine))
         .route("/live.js", get(get_script))
         .route("/login", get(get_login).post(log_in))
         .route("/logout", post(log_out))
@@ -280,6 +282,22 @@ async fn get_cluster(
     let form = site.find_csrf_token(&jar);
     run_blocking(&site, move |site, cx| {
         Html(view::render_cluster(site, cx, identify_reader(form.as_deref()), &name))
+    })
+    .await
+}
+
+async fn get_machine(
+    State(site): State<Arc<Site>>,
+    jar: CookieJar,
+    Path((cluster, name)): Path<(ClusterName, MachineName)>,
+) -> Response {
+    if !site.fleet().clusters.contains_key(&cluster) {
+        return respond_not_found();
+    }
+    let form = site.find_csrf_token(&jar);
+    run_blocking(&site, move |site, cx| {
+        let page = view::render_machine(site, cx, identify_reader(form.as_deref()), (&cluster, &name));
+        page.map_or_else(respond_not_found, |page| Html(page).into_response())
     })
     .await
 }

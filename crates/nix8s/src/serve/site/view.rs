@@ -12,7 +12,9 @@ use nix8s_boot::reports::AcceptedReport;
 use nix8s_core::model::ClusterName;
 use nix8s_core::model::Fleet;
 use nix8s_core::model::MacAddr;
+use nix8s_core::model::MachineName;
 use nix8s_core::planner::plan::Plan;
+use nix8s_core::state::event::Event;
 use nix8s_engine::state::overview::Overview;
 
 use crate::context::Cx;
@@ -32,12 +34,14 @@ use crate::report::html::form;
 use crate::report::html::live;
 use crate::report::html::live::BootingMachine;
 use crate::report::html::live::Home;
+use crate::report::html::machine::render_machine_page;
 use crate::report::html::navigation::Reader;
 use crate::serve::site::Site;
 
 /// A cluster's last observation, its runs and its plan.
 struct ClusterView {
     overview: Overview,
+    events: Vec<Event>,
     runs: Vec<Run>,
     has_earlier_runs: bool,
     plan: Option<Arc<Plan>>,
@@ -52,6 +56,8 @@ impl ClusterView {
             has_earlier_runs: self.has_earlier_runs,
             plan,
             is_simulated: cx.global.simulate,
+            // In a simulation, the time is that of the last observation.
+            served_at: Some(if cx.global.simulate { self.overview.at } else { Timestamp::now() }),
         }
     }
 }
@@ -81,6 +87,7 @@ fn read_cluster(
         runs,
         has_earlier_runs: history::has_earlier_events(&events),
         plan: board.and_then(|board| board.plan),
+        events,
     }))
 }
 
@@ -148,6 +155,21 @@ pub fn render_cluster(site: &Site, cx: &Cx<'_>, reader: Reader<'_>, name: &Clust
             form::render_problem(name.as_str(), &lines, reader)
         }
         Err(error) => form::render_problem(name.as_str(), &[error.to_string()], reader),
+    }
+}
+
+/// The page of one machine; `None` if the cluster has no such machine.
+pub fn render_machine(
+    site: &Site,
+    cx: &Cx<'_>,
+    reader: Reader<'_>,
+    (cluster, name): (&ClusterName, &MachineName),
+) -> Option<String> {
+    let fleet = site.fleet().clone();
+    match read_cluster(site, cx, &fleet, cluster) {
+        Ok(seen) => (seen.filter(|seen| seen.overview.machines.contains_key(name)))
+            .map(|seen| render_machine_page(&seen.to_page(cx), name, &seen.events, reader)),
+        Err(error) => Some(form::render_problem(name.as_str(), &[error.to_string()], reader)),
     }
 }
 

@@ -103,5 +103,5 @@ const WINDOW: Kind = Kind::Table(&[&[
 pub const NOTIFY: Kind = Kind::Table(&[&[key(
     "url",
     Kind::Text(&form::WEBHOOK),
-    "A webhook that `nix8s run` and the operator call when a rollout starts, ends, fails or needs approval. The URL may refer to a secret.",
+    "A webhook that `nix8s run` and the operator call when a rollout starts, ends, fails or needs approval, and when the health changes. The URL may refer to a secret.",
 ).with_secrets()]]);

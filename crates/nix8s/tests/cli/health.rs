@@ -1,0 +1,68 @@
+//! `status` and the other views of the health record, with simulated machines.
+
+use insta::assert_snapshot;
+use serde_json::Value;
+
+use crate::project::Project;
+use crate::project::SMALL;
+
+fn install_and_switch_off(machines: &[&str]) -> Project {
+    let project = Project::new(SMALL);
+    assert_eq!(project.run(&["apply", "--simulate", "--yes"]).code, 0);
+    assert_eq!(project.run(&["status", "--simulate", "--check"]).code, 0);
+    for machine in machines {
+        assert_eq!(project.run(&["simulate", "power-off", machine]).code, 0);
+    }
+    project
+}
+
+fn read_status(project: &Project, args: &[&str]) -> Value {
+    let ran = project.run(&[&["status", "--simulate", "-o", "json"], args].concat());
+    assert_eq!(ran.code, 0, "without --check, an unhealthy cluster is no failure");
+    serde_json::from_str(&ran.stdout).unwrap()
+}
+
+#[test]
+fn every_view_reports_a_machine_without_power() {
+    let project = install_and_switch_off(&["w1"]);
+    let health = &read_status(&project, &[])["clusters"][0]["health"];
+    assert_eq!(health["machines"]["prod-w1"]["status"], "Unreachable");
+    assert_eq!(health["problems"].as_array().unwrap().len(), 1, "{health}");
+    assert_eq!(project.run(&["status", "--simulate", "--check"]).code, 1);
+    assert_eq!(project.run(&["doctor", "--simulate"]).code, 1);
+    let views = [&["status"][..], &["node", "list"], &["node", "show", "w1"]];
+    assert_snapshot!(views.map(|view| project.run(&[view, &["--simulate"]].concat()).stdout).join("\n"));
+}
+
+#[test]
+fn the_record_is_shown_as_such_when_the_machines_are_not_asked() {
+    let project = install_and_switch_off(&["w1"]);
+    let recorded = read_status(&project, &["--offline"]);
+    assert_eq!(recorded["clusters"][0]["health"]["machines"]["prod-w1"]["status"], "Ready");
+    assert!(recorded["not_asked"]["prod"].is_string(), "{recorded}");
+
+    project.write("nix8s.yaml", b"clusters: [");
+    assert!(read_status(&project, &[])["not_asked"]["prod"].is_string());
+    let ran = project.run(&["status", "--simulate", "--check"]);
+    assert_eq!(ran.code, 1, "a record proves nothing");
+    assert_snapshot!(ran.stdout.lines().next().unwrap());
+}
+
+#[test]
+fn a_dead_machine_counts_until_its_replacement_has_joined() {
+    let project = install_and_switch_off(&["w1"]);
+    assert_eq!(project.run(&["node", "replace", "w1", "--simulate"]).code, 0);
+    assert_eq!(
+        read_status(&project, &[])["clusters"][0]["health"]["machines"]["prod-w1"]["status"],
+        "Unreachable"
+    );
+    assert_eq!(project.run(&["status", "--simulate", "--check"]).code, 1);
+}
+
+#[test]
+fn a_cluster_without_a_record_fails_the_check() {
+    let project = Project::new(&crate::project::two());
+    assert_eq!(project.run(&["apply", "prod", "--simulate", "--yes"]).code, 0);
+    assert_eq!(project.run(&["status", "prod", "--simulate", "--check"]).code, 0);
+    assert_eq!(project.run(&["status", "--simulate", "--check"]).code, 1);
+}
