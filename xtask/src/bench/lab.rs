@@ -75,3 +75,13 @@ pub fn measure_evaluation(_scratch: &Scratch, report: &mut Report) {
         }
     }
 }
+
+/// Compares `nix8s status` for 50 hosts with parallel-ssh, and measures the delay by a dead host.
+pub fn measure_status(scratch: &Scratch, report: &mut Report) {
+    let binary = format!("--config=env.NIX8S_BINARY={:?}", scratch.binary());
+    match run_lab_test("hosts", "health::status_of_fifty", &[&binary]) {
+        Some(Ok(text)) if text.contains("test result: ok") => report.add_printed_rows(&text),
+        Some(Ok(why) | Err(why)) => report.add_row("status of 50 machines", Err(why), None),
+        None => {}
+    }
+}

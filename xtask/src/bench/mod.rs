@@ -57,6 +57,7 @@ const GROUPS: &[Group] = &[
     Group { name: "converging", run: measure_convergence },
     Group { name: "events", run: events::compare_log_lengths },
     Group { name: "hosts", run: hosts::measure_hosts },
+    Group { name: "status", run: lab::measure_status },
     Group { name: "again", run: again::measure_second_apply },
     Group { name: "evaluation", run: lab::measure_evaluation },
     Group { name: "restore", run: lab::compare_restores },

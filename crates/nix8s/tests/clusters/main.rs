@@ -19,6 +19,7 @@ mod facts;
 mod faults;
 mod five;
 mod flux;
+mod health;
 mod helm;
 mod image;
 mod interrupted;

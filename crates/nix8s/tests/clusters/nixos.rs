@@ -5,7 +5,12 @@ use std::fs;
 
 use nix8s_lab::Lab;
 
+use crate::health::repair_as_advised;
+use crate::health::run_advised_command;
+use crate::health::wait_for_problems;
+use crate::health::wait_until_healthy;
 use crate::place;
+use crate::real;
 
 /// Runs nix8s in the project. It must exit with this code.
 #[track_caller]
@@ -96,11 +101,124 @@ fn a_project_in_yaml_becomes_a_cluster_of_nixos() {
     // A firewall that blocks every connection. The kernel stays the same, because nix8s waits longer for a machine that
     // reboots.
     let before = w1.sh("readlink /run/current-system");
-    say(&lab, "boot: { kernelParams: [quiet] }, services: { openssh: { openFirewall: false } }");
+    say(
+        &lab,
+        "boot: { kernelParams: [quiet] }, networking: { firewall: { extraCommands: 'iptables -I nixos-fw -p tcp --dport 22 -j DROP' } }",
+    );
     let back = nix8s(&lab, &["apply", "--yes"], 6);
     assert!(back.contains("Rolled back: prod-w1."), "{back}");
     assert_eq!(w1.sh("readlink /run/current-system"), before);
     kubernetes.wait_until("/api/v1/nodes", READY);
+}
+
+/// Installs a cluster, and makes the project the one that the functions of `real.rs` work in.
+fn install_cluster(names: &[&str]) -> Option<Lab> {
+    let lab = Lab::with_nixos_or_skip(names)?;
+    place::done(&lab, "rm -rf flake; ln -s project flake");
+    real::secrets(&lab);
+    nix8s(&lab, &["apply", "--yes"], 0);
+    wait_until_healthy(&lab);
+    Some(lab)
+}
+
+#[test]
+fn a_typing_error_in_a_firewall_rule_is_rolled_back_and_the_firewall_returns() {
+    let Some(lab) = install_cluster(&["cp1", "w1"]) else { return };
+    let list_rules = || {
+        lab.hosts()
+            .map(|host| host.sh("iptables --list-rules | grep -e nixos-fw -e 'j nixos-drop' | sort"))
+            .collect::<Vec<_>>()
+    };
+    let before = list_rules();
+    say(
+        &lab,
+        "networking: { firewall: { extraCommands: 'iptables -A nixos-fw -s 10.9.0.0/33 -j nixos-fw-accept' } }",
+    );
+    let output = nix8s(&lab, &["apply", "--yes"], 6);
+    println!("{output}");
+    assert!(output.contains("firewall.service") && output.contains("invalid mask"), "{output}");
+    assert_eq!(list_rules(), before);
+    assert!(
+        !lab.host("cp1").sh("journalctl --unit=firewall").contains("invalid mask"),
+        "the rollout went on"
+    );
+
+    // The exempt unit makes the switch exit with 4, which hides the status of the script.
+    let unit = "systemd: { services: { flaky: { wantedBy: [multi-user.target], serviceConfig: { Type: oneshot }, script: 'false' } } }";
+    real::set(&lab, "gates", "{ soak: 2s, ignoreUnits: [flaky] }");
+    say(&lab, &format!("{unit}, system: {{ activationScripts: {{ pool: 'echo no such pool; false' }} }}"));
+    let output = nix8s(&lab, &["apply", "--yes"], 6);
+    assert!(output.contains("no such pool"), "{output}");
+
+    say(
+        &lab,
+        "systemd: { services: { pool: { wantedBy: [multi-user.target], serviceConfig: { ExecStart: bin/pool } } } }",
+    );
+    let output = nix8s(&lab, &["apply", "--yes"], 6);
+    assert!(output.contains("pool.service failed"), "{output}");
+
+    say(&lab, "warnings: [the pool is deprecated]");
+    for command in [&["validate", "--full"][..], &["plan"], &["plan"]] {
+        let output = nix8s(&lab, command, 0);
+        assert_eq!(output.matches("the pool is deprecated").count(), 1, "{output}");
+    }
+    say(&lab, "");
+    nix8s(&lab, &["apply", "--yes"], 0);
+    wait_until_healthy(&lab);
+    lab.host("w1").sh("systemctl stop firewall");
+    repair_as_advised(&lab, "firewall-not-loaded prod-w1", "systemctl restart");
+}
+
+#[test]
+#[ignore = "takes minutes: make test-features"]
+fn features_are_switched_on_and_off_on_running_machines() {
+    let Some(lab) = install_cluster(&["cp1", "cp2", "cp3"]) else { return };
+    let apply = || {
+        println!("{}", nix8s(&lab, &["apply", "--yes"], 0));
+        wait_until_healthy(&lab);
+        lab.hosts().for_each(|host| {
+            drop(host.sh("systemctl reload firewall.service || systemctl reload nftables.service"));
+        });
+    };
+    let features = [
+        ("ha", "{ mode: keepalived, vip: 10.80.0.6, interface: eth0 }"),
+        ("etcd", "{ snapshot: { interval: 6h } }"),
+        ("audit", "{ level: Metadata }"),
+    ];
+    for (key, value) in features {
+        real::set(&lab, key, value);
+    }
+    real::edit(&lab, |text| text + "users: { ann: { groups: [video] } }\n");
+    apply();
+
+    lab.hosts().for_each(|host| drop(host.sh("systemctl stop keepalived")));
+    let advice = wait_for_problems(&lab, &["address-unheld"]);
+    run_advised_command(&lab, &advice, "systemctl restart");
+    wait_for_problems(&lab, &["unit-failed prod-cp2", "unit-failed prod-cp3"]);
+    lab.hosts().for_each(|host| drop(host.sh("systemctl start keepalived")));
+    wait_until_healthy(&lab);
+
+    let drop_vrrp = |verb: &str| {
+        lab.hosts().for_each(|host| drop(host.sh(&format!("iptables {verb} INPUT -p 112 -j DROP"))));
+    };
+    drop_vrrp("-I");
+    wait_for_problems(&lab, &["address-conflict"]);
+    drop_vrrp("-D");
+    wait_until_healthy(&lab);
+
+    real::set(&lab, "ha", "{ mode: haproxy, vip: 10.80.0.6, interface: eth0 }");
+    // The check of the rules needs a package that the lab does not have.
+    say(&lab, "networking: { nftables: { enable: true, checkRuleset: false } }");
+    apply();
+    lab.host("cp1").sh("nft delete table inet nixos-fw");
+    repair_as_advised(&lab, "firewall-not-loaded prod-cp1", "systemctl restart");
+
+    for (key, _) in features {
+        real::set(&lab, key, "");
+    }
+    real::edit(&lab, |text| text.replace("users: { ann: { groups: [video] } }\n", ""));
+    say(&lab, "");
+    apply();
 }
 
 /// The user has no key of their own on the machine, and does not know its host key: colmena gets both from nix8s.

@@ -4,6 +4,7 @@
 
 mod doctor;
 mod evaluation;
+mod health;
 mod kubeadm;
 mod onboarding;
 mod peers;

@@ -179,8 +179,9 @@ fn rule_12_a_switch_that_is_confirmed_stays() {
     // which must not end the wait for the activation.
     let reexec = r#""activation": "systemctl daemon-reexec; sleep 1; touch /run/activated""#;
     let case = Case::new(&lab, "w2", &format!(r#"{{ "exit": "4", {reexec} }}"#));
-    let stderr = exits(&case.switch("n1", LONG), 0);
-    assert!(stderr.contains("some units failed"), "{stderr}");
+    exits(&case.switch("n1", LONG), 0);
+    let record = case.host.read("/var/lib/nix8s/switch/activation.json").unwrap();
+    assert_eq!(serde_json::from_str::<serde_json::Value>(&record).unwrap()["status"], 4);
     assert!(case.host.read("/run/activated").is_some());
     exits(&case.confirm("n1"), 0);
     case.is_kept();
@@ -416,6 +417,8 @@ fn rule_12_a_switch_on_a_full_disk_is_refused_or_rolled_back() {
     // The disk is full before the confirmation can make the system the default, so it is not confirmed.
     let case = Case::new(&lab, "w2", r#"{ "release": "26.11" }"#);
     exits(&case.switch("n1", LONG), 0);
+    // The rollback deletes this file, which would free a block.
+    case.host.sh("rm /var/lib/nix8s/switch/activation.json");
     case.host.fill_disk();
     exits(&case.confirm("n1"), 1);
     // The timer's unit. It cannot record its result, and reports that.
