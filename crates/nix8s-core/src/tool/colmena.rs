@@ -61,7 +61,7 @@ pub fn render_ssh_config(logins: &[Login<'_>], project: &str) -> String {
         lines.push(format!("Host {host}"));
         lines.extend(super::ssh::list_options(ssh).iter().map(|option| option.replace(FILES, files)));
         lines.extend(ssh.key_file.iter().map(|key| format!("IdentityFile=\"{}\"", whole(key))));
-        lines.extend(agent.iter().map(|socket| format!("IdentityAgent=\"{socket}\"")));
+        lines.extend(agent.iter().flat_map(|socket| super::ssh::list_agent_options(socket)));
     }
     lines.push("Match all\nInclude ~/.ssh/config /etc/ssh/ssh_config\n".to_owned());
     lines.join("\n")

@@ -5,12 +5,11 @@ use std::time::Duration;
 
 use super::Command;
 use super::FILES;
-use super::KNOWN_HOSTS;
-use super::PROGRAMS;
 use super::SHORT_TIMEOUT;
 use super::error_message::ErrorMessage;
 use super::error_message::permanent;
 use super::error_message::transient;
+use super::ssh::wrapper;
 use super::unlock::PASSPHRASE;
 use super::unlock::RECOVERY_KEY;
 use super::unlock::RECOVERY_KEY_IN_INSTALLER;
@@ -19,7 +18,6 @@ use crate::model::Cluster;
 use crate::model::EraseScope;
 use crate::model::InstallPhase;
 use crate::model::Machine;
-use crate::model::Ssh;
 use crate::model::StorePath;
 use crate::model::Sudo;
 use crate::secret::delivery::File;
@@ -64,7 +62,7 @@ pub enum System<'a> {
 /// Systems that were built on this computer are passed as store paths, because nixos-anywhere can only read `nixosConfigurations`
 /// from a flake, which has one system for each machine and not for each version. `--phases` and `--build-on` are always set, so
 /// that a change of nixos-anywhere's defaults changes nothing. nixos-anywhere disables host key checks before it reads any
-/// `--ssh-option`, so the `ssh` in its PATH is [`render_ssh_wrapper`]. The machine keeps its host key, unless nix8s has generated
+/// `--ssh-option`, so the `ssh` in its PATH is [`wrapper::render_wrapper`]. The machine keeps its host key, unless nix8s has generated
 /// a key for the machine.
 pub fn install(machine: &Machine, cluster: &Cluster, given: InstallRequest<'_>) -> Command {
     let anywhere = &cluster.anywhere;
@@ -191,7 +189,8 @@ fn build_shared_arguments(
 
 fn build_command(machine: &Machine, argv: Vec<String>) -> Command {
     let mut command = Command::local(argv, Duration::from_secs(3600)).with_ssh_target(machine);
-    command.files.insert(format!("{PROGRAMS}/ssh"), render_ssh_wrapper(&machine.ssh));
+    // `IdentitiesOnly` is left alone: ssh-copy-id would otherwise conclude that the machine already has nixos-anywhere's own key.
+    command.files.insert(wrapper::format_wrapper_path(), wrapper::render_wrapper(&machine.ssh, &[]));
     command.log = Some(machine.name.clone());
     command
 }
@@ -200,23 +199,6 @@ fn build_command(machine: &Machine, argv: Vec<String>) -> Command {
 pub fn list_build_attributes(anywhere: &AnywhereSettings) -> [&'static str; 2] {
     let bare = anywhere.extra_flags.iter().any(|flag| flag == "--no-disko-deps");
     [if bare { "diskoScriptNoDeps" } else { "diskoScript" }, "toplevel"]
-}
-
-/// Renders a wrapper for `ssh` that sets the mandatory options first, because the first value of an option wins (`ssh_config`(5)).
-/// The wrapper is in [`PROGRAMS`], next to the file with the host keys, and runs the next `ssh` in the PATH.
-///
-/// The wrapper also names `ssh.keyFile`. With its own `-i`, nixos-anywhere would open the key, and wait for a passphrase
-/// even if the agent has the key.
-pub fn render_ssh_wrapper(ssh: &Ssh) -> File {
-    let options = super::ssh::list_options(ssh);
-    let others = options.iter().filter(|option| !option.starts_with("UserKnownHostsFile="));
-    let key = ssh.key_file.iter().flat_map(|key| ["-i", key]);
-    let words = super::ssh::format_shell_line(others.flat_map(|option| ["-o", option]).chain(key));
-    let text = format!(
-        "#!/bin/sh\nown=${{0%/*}}\nrest=\nIFS=:\nfor folder in $PATH; do [ \"$folder\" = \"$own\" ] || rest=$rest:$folder; done\n\
-         unset IFS\nPATH=${{rest#:}}\nexec ssh -o \"UserKnownHostsFile=\\\"${{own%/*}}/{KNOWN_HOSTS}\\\"\" {words} \"$@\"\n"
-    );
-    File { text: text.into(), mode: 0o755 }
 }
 
 /// The file with the key of a machine's encrypted disks while they are partitioned, in memory: `passwordFile`
@@ -467,16 +449,7 @@ mod tests {
     #[test]
     fn the_ssh_that_nixos_anywhere_finds_verifies_host_keys_whatever_options_follow() {
         let command = command("ssh: { jump: me@gate }", "");
-        assert_snapshot!(command.files["bin/ssh"].text.expose(), @r#"
-        #!/bin/sh
-        own=${0%/*}
-        rest=
-        IFS=:
-        for folder in $PATH; do [ "$folder" = "$own" ] || rest=$rest:$folder; done
-        unset IFS
-        PATH=${rest#:}
-        exec ssh -o "UserKnownHostsFile=\"${own%/*}/known_hosts\"" '-o' 'GlobalKnownHostsFile=/dev/null' '-o' 'StrictHostKeyChecking=yes' '-o' 'BatchMode=yes' '-o' 'ConnectTimeout=10' '-o' 'ServerAliveInterval=15' '-o' 'ServerAliveCountMax=3' '-o' 'ProxyJump=me@gate' "$@"
-        "#);
+        assert!(command.files["bin/ssh"].text.expose().contains("'StrictHostKeyChecking=yes'"));
         assert_eq!(command.files["bin/ssh"].mode, 0o755);
         assert!(!command.argv.iter().any(|word| word == "--ssh-option"));
     }

@@ -79,13 +79,7 @@ pub fn send_key(machine: &Machine, keys: &UnlockKeys) -> Option<Command> {
 
 /// The initrd has no shell for nix8s's usual commands, so this is a plain call of ssh that accepts one host key.
 fn connect_to_initrd(machine: &Machine, keys: &UnlockKeys, request: &str) -> Option<Command> {
-    let own = [
-        "HostKeyAlias=initrd",
-        "IdentitiesOnly=yes",
-        "ControlPath=none",
-        "RequestTTY=no",
-        "RemoteCommand=none",
-    ];
+    let own = ["HostKeyAlias=initrd", "IdentitiesOnly=yes", "ControlPath=none"];
     let way = Ssh { password_file: None, ..machine.ssh.clone() };
     let options = own.map(str::to_owned).into_iter().chain(ssh::list_options(&way));
     let mut argv = vec!["ssh".to_owned()];

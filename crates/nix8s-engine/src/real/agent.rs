@@ -5,6 +5,7 @@ use std::path::Path;
 use std::path::PathBuf;
 use std::process::Stdio;
 
+use nix8s_core::tool::ssh::wrapper;
 use nix8s_core::tool::ssh_agent;
 use nix8s_core::value::redacted::Redacted;
 use rustix::process::Pid;
@@ -15,6 +16,7 @@ use tokio::io::BufReader;
 use tokio::process::Child;
 
 use super::Processes;
+use super::private;
 use super::private::PrivateDir;
 use super::trace;
 use crate::port::Exec;
@@ -51,6 +53,10 @@ impl Agent {
     pub async fn start(keys: Vec<Redacted>) -> Result<Self, AgentError> {
         let private = PrivateDir::new().map_err(AgentError::Start)?;
         let socket = private.path().join("agent");
+        let [users_agent, users_shell] =
+            ["SSH_AUTH_SOCK", "SHELL"].map(|name| std::env::var(name).ok().filter(|it| !it.is_empty()));
+        let shell = wrapper::render_jump_shell(users_agent.as_deref(), users_shell.as_deref());
+        private::write_new_file(&socket.with_file_name(JUMP_SHELL), &shell).map_err(AgentError::Start)?;
         let argv = ssh_agent::build_start_argv(&socket.display().to_string());
         let mut command = tokio::process::Command::new(&argv[0]);
         let _traced = trace::TracedProgram::begin(command.args(&argv[1..]).as_std());
@@ -96,6 +102,15 @@ impl Agent {
     pub fn socket(&self) -> &Path {
         &self.socket
     }
+}
+
+/// The name of the shell for jump hosts, next to the agent's socket.
+const JUMP_SHELL: &str = "shell";
+
+/// The value of `SHELL` for an ssh that uses the agent at this socket; `None` if the file system forbids programs.
+pub(super) fn find_jump_shell(socket: &str) -> Option<String> {
+    let shell = Path::new(socket).with_file_name(JUMP_SHELL);
+    private::is_executable(&shell).then(|| shell.display().to_string())
 }
 
 impl Drop for Agent {

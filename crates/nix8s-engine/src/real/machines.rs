@@ -26,12 +26,15 @@ use nix8s_core::tool::Output;
 use nix8s_core::tool::Upload;
 use nix8s_core::tool::last_lines;
 use nix8s_core::tool::script::is_user_command;
+use nix8s_core::tool::ssh::ALL_AGENT_KEYS;
 use nix8s_core::tool::ssh::SUDO_ASKS;
 use nix8s_core::tool::ssh::SUDO_REFUSES;
 use nix8s_core::tool::ssh::passphrase;
 use nix8s_core::tool::ssh::remote;
 use nix8s_core::tool::ssh::remote::Remote;
+use nix8s_core::tool::ssh::wrapper;
 
+use super::agent;
 use super::evaluate;
 use super::input::Input;
 use super::login::Login;
@@ -163,10 +166,20 @@ impl Machines {
     /// Adds the agent with the deploy key to a local program that connects to a machine itself, if the machine accepts
     /// that key.
     async fn add_agent(&self, command: &mut Cow<'_, Command>) {
-        let Some((name, _)) = &command.reaches else { return };
-        if let Some(socket) = self.find_agent_socket(name).await {
-            command.to_mut().environment.insert("SSH_AUTH_SOCK".to_owned(), socket);
-        }
+        let Some((name, ssh)) = command.reaches.clone() else { return };
+        let Some(socket) = self.find_agent_socket(&name).await else { return };
+        let Command { environment, files, .. } = command.to_mut();
+        let Some(shell) = agent::find_jump_shell(&socket) else {
+            environment.insert("SSH_AUTH_SOCK".to_owned(), socket);
+            return;
+        };
+        environment.extend([
+            (wrapper::AGENT_VARIABLE.to_owned(), socket),
+            (wrapper::SHELL_VARIABLE.to_owned(), shell),
+        ]);
+        files
+            .entry(wrapper::format_wrapper_path())
+            .or_insert_with(|| wrapper::render_wrapper(&ssh, &[ALL_AGENT_KEYS]));
     }
 
     /// The socket of the agent with the deploy key, unless this machine has refused that key.

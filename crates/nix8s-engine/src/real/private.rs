@@ -141,6 +141,11 @@ pub fn write_new_file(path: &Path, file: &File) -> io::Result<()> {
     set_mode(path, file.mode)
 }
 
+/// Whether a file may be run. A file system with `noexec` forbids that, whatever the file's mode is.
+pub(super) fn is_executable(path: &Path) -> bool {
+    rustix::fs::access(path, rustix::fs::Access::EXEC_OK).is_ok()
+}
+
 fn set_mode(path: &Path, mode: u32) -> io::Result<()> {
     fs::set_permissions(path, std::os::unix::fs::PermissionsExt::from_mode(mode))
 }

@@ -25,6 +25,7 @@ use nix8s_core::tool::Output;
 use nix8s_core::tool::PROGRAMS;
 use nix8s_core::tool::SHORT_TIMEOUT;
 use nix8s_core::tool::script::is_user_command;
+use nix8s_core::tool::ssh::wrapper;
 use tokio::io::AsyncBufReadExt;
 use tokio::io::AsyncRead;
 use tokio::io::AsyncReadExt;
@@ -38,6 +39,7 @@ use super::group::StopMethod;
 use super::input::Input;
 use super::input::InputPipe;
 use super::leftover::ProcessRecord;
+use super::private;
 use super::private::PrivateDir;
 use super::trace::TracedProgram;
 use crate::port::Exec;
@@ -266,6 +268,13 @@ impl RunningProcess {
         };
         let mut child = tokio::process::Command::new(program);
         if let Some(files) = files.as_ref().filter(|files| files.root().join(PROGRAMS).is_dir()) {
+            // The search in the PATH would silently skip the wrapper that makes ssh verify host keys.
+            if !private::is_executable(&files.root().join(wrapper::format_wrapper_path())) {
+                let directory = files.path().display();
+                return Err(io::Error::other(format!(
+                    "programs may not run in {directory}: set XDG_RUNTIME_DIR to a directory without noexec"
+                )));
+            }
             child.env("PATH", prepend_to_path(&files.root().join(PROGRAMS)));
         }
         child

@@ -11,7 +11,7 @@ use crate::place::Ran;
 use crate::place::nix8s;
 
 /// Writes a project in which every host has this system, and no Kubernetes.
-fn configure(lab: &Lab, system: &Value, ignored_units: &[&str]) {
+pub fn configure(lab: &Lab, system: &Value, ignored_units: &[&str]) {
     let systems: Value = lab.hosts().map(|host| (host.name().to_owned(), system.clone())).collect();
     let describe = |host: nix8s_lab::Host<'_>| {
         let ssh = json!({ "hostKey": host.public_key() });
@@ -44,7 +44,7 @@ fn run(lab: &Lab, args: &[&str], code: i32) -> Ran {
     ran
 }
 
-fn install(names: &[&str]) -> Option<Lab> {
+pub fn install(names: &[&str]) -> Option<Lab> {
     let lab = Lab::start_or_skip(names)?;
     configure(&lab, &json!({}), &[]);
     assert_eq!(nix8s(&lab, &["init", "other"]).code, 0);

@@ -122,3 +122,43 @@ fn a_password_opens_a_machine_without_keys_and_a_wrong_one_is_tried_once() {
     let ran = exec("correct horse\n");
     assert_eq!((ran.code, ran.stdout.contains("cp1")), (0, true), "{}{}", ran.stdout, ran.stderr);
 }
+
+/// Like OpenSSH 10.5 and later, this `ssh` exports its `IdentityAgent` before it starts the ssh for a jump host.
+const NEWER_SSH: &str = r#"#!/bin/bash
+agent=$(/usr/bin/ssh -G "$@" 2>/dev/null </dev/null | sed -n 's#^identityagent /#/#p')
+[ -z "$agent" ] || export SSH_AUTH_SOCK=$agent
+exec /usr/bin/ssh "$@"
+"#;
+
+/// The jump host accepts only a key in the user's agent, and the machine only the deploy key.
+#[test]
+fn commands_and_copies_work_with_an_opinionated_configuration_and_the_deploy_key_stays_here() {
+    let Some(lab) = crate::health::install(&["w1", "w2"]) else { return };
+    let (gate, w2) = (lab.host("w1"), lab.host("w2"));
+    done(&lab, "ssh-keygen -q -t ed25519 -N '' -f gate-key; rm ~/.ssh/id_*");
+    gate.sh("mkdir -p /root/.ssh");
+    gate.copy_executable(&lab.home().join("gate-key.pub"), "/root/.ssh/authorized_keys");
+    w2.sh("cp /etc/ssh/nix8s_authorized_keys /root/.ssh/authorized_keys");
+    let file = lab.home().join("flake/nix8s.yaml");
+    crate::health::configure(&lab, &serde_json::json!({ "release": "26.11" }), &[]);
+    let mut document: serde_json::Value = serde_json::from_slice(&std::fs::read(&file).unwrap()).unwrap();
+    document["clusters"]["prod"]["members"]["w1"]["skip"] = true.into();
+    std::fs::write(&file, document.to_string()).unwrap();
+    let home = lab.home().display();
+    let config = format!(
+        "Host gate\n HostName {}\n StrictHostKeyChecking accept-new\n IdentityFile {home}/gate-key.pub\n RemoteCommand none\n\
+         Host {}\n ProxyJump gate\n IdentityAgent {home}/agent\n\
+         Host *\n ForwardAgent yes\n IdentitiesOnly yes\n RemoteCommand tmux new -A\n RequestTTY force\n",
+        gate.address(),
+        w2.address()
+    );
+    std::fs::write(lab.home().join("config"), config).unwrap();
+    std::fs::write(lab.home().join("ssh"), NEWER_SSH).unwrap();
+    let script = r#"cp config /etc/ssh/ssh_config; install ssh /usr/local/bin/ssh; export XDG_RUNTIME_DIR=$(mktemp -d)
+        eval "$(ssh-agent -s -a ~/agent)" >/dev/null; trap 'kill $SSH_AGENT_PID' EXIT; ssh-add -q gate-key; rm gate-key
+        timeout 100 nix8s --config flake apply --yes >&2
+        nix8s --config flake exec prod --node w2 -- 'echo "agent: ${SSH_AUTH_SOCK-none}"'"#;
+    let output = done(&lab, script);
+    assert!(output.contains("agent: none"), "{output}");
+    assert_eq!(w2.sh("cat /run/current-system/nixos-version"), "26.11");
+}

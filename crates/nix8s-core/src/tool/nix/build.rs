@@ -180,7 +180,7 @@ provisioning: { nixos-anywhere: {} }";
         "#);
         insta::assert_snapshot!(line(copy_system(machine, &StorePath::new("/nix/store/a-nixos-system"))), @r"
         env
-        NIX_SSHOPTS=-o UserKnownHostsFile={files}/known_hosts -o GlobalKnownHostsFile=/dev/null -o StrictHostKeyChecking=yes -o BatchMode=yes -o ConnectTimeout=10 -o ServerAliveInterval=15 -o ServerAliveCountMax=3 -p 2222 -i keys/id
+        NIX_SSHOPTS=-o UserKnownHostsFile={files}/known_hosts -o GlobalKnownHostsFile=/dev/null -o StrictHostKeyChecking=yes -o BatchMode=yes -o UpdateHostKeys=no -o ConnectTimeout=10 -o ServerAliveInterval=15 -o ServerAliveCountMax=3 -o ForwardAgent=no -o RequestTTY=no -o RemoteCommand=none -o ClearAllForwardings=yes -p 2222 -i keys/id
         nix
         copy
         --extra-experimental-features

@@ -9,6 +9,7 @@ pub mod password;
 mod public_key;
 pub mod remote;
 mod unreached;
+pub mod wrapper;
 
 use std::time::Duration;
 
@@ -73,30 +74,14 @@ pub fn build_argv(
     connection: Connection,
 ) -> Vec<String> {
     let mut argv = vec!["ssh".to_owned()];
-    let (batch, strict) = match asks {
-        Prompting::Person => ("no", "ask"),
-        Prompting::Never => (choose_batch_mode(ssh), "yes"),
-    };
-    let strict = if kept.is_all { "yes" } else { strict };
+    let strict = if kept.is_all || asks == Prompting::Never { "yes" } else { "ask" };
     let users = if kept.is_all { "" } else { " ~/.ssh/known_hosts ~/.ssh/known_hosts2" };
     let hosts = format!("UserKnownHostsFile={}{users}", quote_option_value(&kept.known_hosts));
-    let mut options = vec![
-        format!("BatchMode={batch}"),
-        format!("StrictHostKeyChecking={strict}"),
-        hosts,
-        "UpdateHostKeys=no".to_owned(),
-        format!("ConnectTimeout={}", CONNECT_TIMEOUT.as_secs()),
-        "ServerAliveInterval=15".to_owned(),
-        "ServerAliveCountMax=3".to_owned(),
-    ];
+    let mut options = vec![format!("StrictHostKeyChecking={strict}"), hosts];
     if kept.is_all {
         options.push("GlobalKnownHostsFile=/dev/null".to_owned());
     }
-    options.extend(password::find_prompt_limit_option(ssh).filter(|_| asks == Prompting::Never));
-    if asks == Prompting::Never {
-        // Options that the user's configuration may set for interactive sessions.
-        options.extend(["RequestTTY=no", "RemoteCommand=none", "ClearAllForwardings=yes"].map(str::to_owned));
-    }
+    options.extend(list_session_options(ssh, asks));
     // `%C` is a 40-character digest of both endpoints and the jump host. The path also has a digest of the valid host key, so that
     // a connection that was opened with a different key is not reused.
     let key = ssh
@@ -135,14 +120,35 @@ pub fn build_argv(
     argv
 }
 
-/// The value of `BatchMode`. With a password file, OpenSSH must be allowed to prompt, so that the askpass program can answer.
-fn choose_batch_mode(ssh: &Ssh) -> &'static str {
-    if ssh.password_file.is_some() { "no" } else { "yes" }
+/// The options of every connection, whether nix8s, Nix, nixos-anywhere or colmena opens it. No value has a space.
+fn list_session_options(ssh: &Ssh, asks: Prompting) -> Vec<String> {
+    // With a password file, OpenSSH must be allowed to prompt, so that the askpass program can answer.
+    let may_prompt = asks == Prompting::Person || ssh.password_file.is_some();
+    let mut options = vec![
+        format!("BatchMode={}", if may_prompt { "no" } else { "yes" }),
+        "UpdateHostKeys=no".to_owned(),
+        format!("ConnectTimeout={}", CONNECT_TIMEOUT.as_secs()),
+        "ServerAliveInterval=15".to_owned(),
+        "ServerAliveCountMax=3".to_owned(),
+    ];
+    if asks == Prompting::Never {
+        options.extend(password::find_prompt_limit_option(ssh));
+        // The user's configuration may set these for interactive sessions. A forwarded agent would lend the deploy key, which opens
+        // all machines, to each machine.
+        options.extend(
+            ["ForwardAgent=no", "RequestTTY=no", "RemoteCommand=none", "ClearAllForwardings=yes"]
+                .map(str::to_owned),
+        );
+    }
+    options
 }
 
-/// The option that selects an agent.
-pub fn format_agent_option(socket: &str) -> String {
-    format!("IdentityAgent={}", quote_option_value(socket))
+/// Lets ssh offer the keys of an agent, even if the user's configuration allows only keys that it names.
+pub const ALL_AGENT_KEYS: &str = "IdentitiesOnly=no";
+
+/// The options with which ssh offers the keys of this agent instead of those of the user's agent.
+pub fn list_agent_options(socket: &str) -> [String; 2] {
+    [format!("IdentityAgent={}", quote_option_value(socket)), ALL_AGENT_KEYS.to_owned()]
 }
 
 /// Quotes the value of an option, which may contain spaces (`ssh_config`(5), "Arguments may optionally be
@@ -158,12 +164,8 @@ pub fn list_options(ssh: &Ssh) -> Vec<String> {
         format!("UserKnownHostsFile={FILES}/{KNOWN_HOSTS}"),
         "GlobalKnownHostsFile=/dev/null".to_owned(),
         "StrictHostKeyChecking=yes".to_owned(),
-        format!("BatchMode={}", choose_batch_mode(ssh)),
-        format!("ConnectTimeout={}", CONNECT_TIMEOUT.as_secs()),
-        "ServerAliveInterval=15".to_owned(),
-        "ServerAliveCountMax=3".to_owned(),
     ];
-    options.extend(password::find_prompt_limit_option(ssh));
+    options.extend(list_session_options(ssh, Prompting::Never));
     options.extend(ssh.jump.iter().map(|jump| format!("ProxyJump={jump}")));
     options
 }
@@ -205,11 +207,11 @@ mod tests {
         assert_snapshot!(build_argv(&ssh, "192.168.1.10", &kept(), Prompting::Never, Connection::Shared).join("\n"), @r#"
         ssh
         -o
-        BatchMode=yes
-        -o
         StrictHostKeyChecking=yes
         -o
         UserKnownHostsFile="/state/of me/known_hosts" ~/.ssh/known_hosts ~/.ssh/known_hosts2
+        -o
+        BatchMode=yes
         -o
         UpdateHostKeys=no
         -o
@@ -218,6 +220,8 @@ mod tests {
         ServerAliveInterval=15
         -o
         ServerAliveCountMax=3
+        -o
+        ForwardAgent=no
         -o
         RequestTTY=no
         -o

@@ -34,6 +34,7 @@ use super::Machines;
 use super::Target;
 use super::build_start_failure;
 use crate::port::ExecError;
+use crate::real::agent;
 use crate::real::input::Input;
 use crate::real::process::FinishedProcess;
 use crate::real::trace;
@@ -197,6 +198,7 @@ impl Machines {
         let mut tries = 1;
         loop {
             let key = if logs_in { self.find_deploy_key_socket(&link).await } else { None };
+            let shell = key.as_deref().and_then(agent::find_jump_shell);
             let argv = match self.build_ssh_argv(target, connection, key) {
                 Ok(argv) => argv,
                 Err(error) => return Some(Ok(build_start_failure("write known_hosts", &error))),
@@ -209,6 +211,7 @@ impl Machines {
             }
             let mut turn = if link.is_open() { None } else { server.turns.acquire().await.ok() };
             let mut command = make(argv);
+            command.environment.extend(shell.map(|shell| ("SHELL".to_owned(), shell)));
             match self.passwords.prepare_environment(target.name, target.ssh) {
                 Ok(variables) => command.environment.extend(variables),
                 Err(error) => return Some(Ok(build_start_failure("pass the password to OpenSSH", &error))),
@@ -275,7 +278,10 @@ impl Machines {
             self.ways.build_argv(target.name, target.ssh, target.host, Prompting::Never, connection)?;
         if let Some(socket) = key {
             // Keys that OpenSSH finds as files are still tried; the first value of an option wins.
-            argv.splice(1..1, ["-o".to_owned(), ssh::format_agent_option(&socket)]);
+            argv.splice(
+                1..1,
+                ssh::list_agent_options(&socket).into_iter().flat_map(|option| ["-o".to_owned(), option]),
+            );
         }
         Ok(argv)
     }

@@ -7,12 +7,12 @@ use nix8s_core::model::Sudo;
 use nix8s_core::secret::delivery::File;
 use nix8s_core::state::observed::SudoDenial;
 use nix8s_core::tool::Command;
-use nix8s_core::tool::nixos_anywhere;
 use nix8s_core::tool::secrets;
 use nix8s_core::tool::ssh::SUDO_ASKS;
 use nix8s_core::tool::ssh::SUDO_REFUSES;
 use nix8s_core::tool::ssh::choose_denied_hint;
 use nix8s_core::tool::ssh::passphrase;
+use nix8s_core::tool::ssh::wrapper;
 use nix8s_core::value::redacted::Redacted;
 
 use super::super::HostKeyError;
@@ -253,10 +253,12 @@ async fn the_deploy_key_is_accepted_and_so_are_the_users_own_keys() {
     assert!(matches!(denied, Err(ExecError::Denied { .. })), "{denied:?}");
     let machines = server.machines().with_credentials(keys(&server, &["id"]));
     assert_eq!(machines.run(&on(&without, &["echo", "in"])).await.unwrap().stdout, "in\n");
-    // A local program that connects to the machine itself finds the agent.
-    let command = Command::local(["ssh-add", "-l"], Duration::from_secs(60));
-    let command = Command { reaches: Some((name(), without.clone())), ..command };
-    assert!(machines.run(&command).await.unwrap().stdout.contains("ED25519"));
+    // A local program that runs ssh itself gets the key too.
+    let argv =
+        ["ssh", "-o", "IdentitiesOnly=yes", "-p", &server.port.to_string(), "root@127.0.0.1", "echo", "in"];
+    let command =
+        Command { reaches: Some((name(), without.clone())), ..Command::local(argv, Duration::from_secs(60)) };
+    assert_eq!(machines.run(&command).await.unwrap().stdout, "in\n");
 
     // A machine that does not accept the deploy key yet is still reached with the user's own keys.
     key(&server.directory.path().join("other"));
@@ -288,7 +290,7 @@ fn careless(server: &Server, ssh: &Ssh, port: u16) -> Command {
     let target = ["-p", &port, "-i", &id, "root@127.0.0.1", "echo", "in"];
     let argv = ["ssh"].into_iter().chain(options).chain(target);
     let mut command = Command::local(argv, Duration::from_secs(60));
-    command.files.insert("bin/ssh".to_owned(), nixos_anywhere::render_ssh_wrapper(ssh));
+    command.files.insert("bin/ssh".to_owned(), wrapper::render_wrapper(ssh, &[]));
     Command { reaches: Some((name(), ssh.clone())), ..command }
 }
 
@@ -342,7 +344,7 @@ async fn a_key_with_a_passphrase_works_from_the_agent_and_is_named_otherwise() {
     let argv = ["ssh", "-o", "IdentitiesOnly=yes", "-i", &own, "-p", &port, "root@127.0.0.1", "true"];
     let mut login =
         Command { reaches: Some((name(), ssh.clone())), ..Command::local(argv, Duration::from_secs(60)) };
-    login.files.insert("bin/ssh".to_owned(), nixos_anywhere::render_ssh_wrapper(&ssh));
+    login.files.insert("bin/ssh".to_owned(), wrapper::render_wrapper(&ssh, &[]));
     for (mut command, status) in [(login, 0), (passphrase::test_locked(&id), 1)] {
         command.environment.insert("SSH_AUTH_SOCK".to_owned(), agent.socket().display().to_string());
         assert_eq!(machines.run(&command).await.unwrap().status, status, "{:?}", command.argv);
