@@ -3,6 +3,9 @@ description: Restores the caches, and provides `as-root`, which runs a command a
 runs:
   using: composite
   steps:
+    # Each release of Rust has new lints, and `make lint` treats every warning as an error.
+    - shell: bash
+      run: rustup toolchain install 1.95.0 --profile default && rustup default 1.95.0
     - uses: mamba-org/setup-micromamba@v2
       with:
         init-shell: none

@@ -8,7 +8,6 @@ use std::sync::Arc;
 use std::sync::Mutex;
 use std::sync::PoisonError;
 use std::sync::atomic::AtomicBool;
-use std::sync::atomic::AtomicUsize;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
@@ -151,12 +150,12 @@ impl Drop for LinkGuard {
 struct Server {
     turns: Semaphore,
     /// The number of connections that may be opened at once.
-    room: AtomicUsize,
+    room: Mutex<usize>,
 }
 
 impl Default for Server {
     fn default() -> Self {
-        Self { turns: Semaphore::new(CONNECTIONS_AT_ONCE), room: AtomicUsize::new(CONNECTIONS_AT_ONCE) }
+        Self { turns: Semaphore::new(CONNECTIONS_AT_ONCE), room: Mutex::new(CONNECTIONS_AT_ONCE) }
     }
 }
 
@@ -164,8 +163,9 @@ impl Server {
     /// Lowers the limit of a server that accepts fewer connections than assumed: this slot is not used again, unless it is the
     /// last slot.
     fn drop_slot(&self, turn: SemaphorePermit<'_>) {
-        let less = |room: usize| (room > 1).then(|| room - 1);
-        if self.room.fetch_update(Ordering::Relaxed, Ordering::Relaxed, less).is_ok() {
+        let mut room = self.room.lock().unwrap_or_else(PoisonError::into_inner);
+        if *room > 1 {
+            *room -= 1;
             turn.forget();
         }
     }
