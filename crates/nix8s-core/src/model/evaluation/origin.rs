@@ -73,7 +73,8 @@ impl Origin {
         let revision =
             [&locked["rev"], &locked["dirtyRev"], &metadata["dirtyRevision"], &locked["revCount"], time];
         let source = serde_json::json!([
-            locked["narHash"].as_str()?,
+            // With the lazy trees of Determinate Nix, a flake has only a fingerprint.
+            locked["narHash"].as_str().or(metadata["fingerprint"].as_str())?,
             locked["dir"],
             metadata["resolved"]["dir"],
             revision
@@ -212,6 +213,18 @@ mod tests {
         assert_eq!(compare(&json!({ "narHash": "a", "rev": "2" }), &nixpkgs), [ChangeSource::Flake]);
         assert_eq!(compare(&source, &json!({ "narHash": "d" })), [ChangeSource::Nixpkgs]);
         assert_eq!(read_metadata(&source, &json!({ "rev": "b" })), None);
+    }
+
+    #[test]
+    fn a_flake_without_a_hash_is_identified_by_its_fingerprint() {
+        let read = |fingerprint: Value| {
+            Origin::from_metadata(
+                &json!({ "locked": {}, "fingerprint": fingerprint, "locks": { "nodes": {} } }).to_string(),
+                false,
+            )
+        };
+        assert_eq!(read(Value::Null), None);
+        assert_ne!(read("a".into()).unwrap(), read("b".into()).unwrap());
     }
 
     #[test]
