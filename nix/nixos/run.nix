@@ -128,17 +128,7 @@ let
       wantedBy = [ "multi-user.target" ];
       wants = [ "network-online.target" ];
       after = [ "network-online.target" ];
-      path = [
-        config.nix.package
-        pkgs.age
-        pkgs.curl
-        pkgs.git
-        pkgs.gnupg
-        pkgs.ipmitool
-        pkgs.nixos-anywhere
-        pkgs.openssh
-        pkgs.sops
-      ];
+      path = [ config.nix.package ] ++ import ../lib/operator-programs.nix pkgs;
       environment = environment name;
       # Matches the unit that `nix8s run --unit` prints.
       serviceConfig = {

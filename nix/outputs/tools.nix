@@ -44,14 +44,11 @@ in
       };
       devShells.default = lib.mkDefault (
         pkgs.mkShell {
+          # The user's own shell and OpenSSH stay, because they fit the user's configuration.
           packages = [
             nix8s
-            pkgs.age
-            pkgs.kubectl
-            pkgs.ipmitool
-            pkgs.nixos-anywhere
-            pkgs.sops
-          ];
+          ]
+          ++ lib.subtractLists [ pkgs.bash pkgs.openssh ] (import ../lib/operator-programs.nix pkgs);
         }
       );
     };

@@ -71,6 +71,11 @@ in
   "machines boot from nowhere unless that is configured" = t.holds "they do" (
     !(keeps.systemd.services ? nix8s-lab-boot)
   );
+  "the service finds a shell, Helm and kubectl" = t.equal (lib.subtractLists nix8s-lab.path [
+    pkgs.bash
+    pkgs.kubectl
+    pkgs.kubernetes-helm
+  ]) [ ];
   "each cluster has state of its own" =
     t.equal nix8s-lab.environment.NIX8S_STATE_DIR "/var/lib/nix8s-run/lab";
   "a configuration that is a path of Nix is in the store" =
