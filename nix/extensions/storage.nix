@@ -3,6 +3,7 @@
   lib,
   config,
   pkgs,
+  cluster,
   node,
   ...
 }:
@@ -38,6 +39,18 @@ lib.mkMerge [
       pkgs.cryptsetup
       pkgs.multipath-tools
     ];
+
+    # The kubelet runs iscsiadm, mkfs and fsck itself, and a unit does not see the system's packages.
+    systemd.services = lib.mkIf (node.role != "none") {
+      ${
+        lib.removeSuffix ".service" (builtins.head (import ../distributions).${cluster.distribution}.units)
+      }.path =
+        [
+          config.services.openiscsi.package
+          pkgs.e2fsprogs
+          pkgs.xfsprogs
+        ];
+    };
 
     # Longhorn enters the host's mount namespace, and then looks for iscsiadm, mount and cryptsetup in its container's PATH.
     systemd.tmpfiles.settings.nix8s-storage."/usr/local/sbin".L.argument = "/run/current-system/sw/bin";

@@ -233,6 +233,9 @@ in
       }))
       (t.equal config.services.openiscsi.enable true)
       (t.equal config.services.lvm.boot.thin.enable true)
+      (t.holds "iscsiadm for the kubelet" (
+        builtins.elem config.services.openiscsi.package config.systemd.services.k3s.path
+      ))
       (t.holds "NFS" config.boot.supportedFilesystems.nfs)
       (t.holds "the tools for Longhorn" (
         config.systemd.tmpfiles.settings.nix8s-storage ? "/usr/local/sbin"
