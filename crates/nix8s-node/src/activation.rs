@@ -121,9 +121,19 @@ pub fn forget_switch(machine: &Machine) -> Result<(), NodeError> {
     }
 }
 
-/// A damaged record counts as missing. It would otherwise block every health check, and `status` reports failed units anyway.
+/// A damaged record no longer says what had failed before, so every failure of the running system counts.
 fn read_record(machine: &Machine) -> Option<ActivationRecord> {
-    read_json(machine, ACTIVATION_FILE).inspect_err(|error| eprintln!("{error}")).ok()?
+    read_json(machine, ACTIVATION_FILE).unwrap_or_else(|error| {
+        eprintln!("{error}");
+        let (nonce, boot, failed_before) = Default::default();
+        Some(ActivationRecord {
+            nonce,
+            to: machine.running_system().ok()?,
+            boot,
+            failed_before,
+            status: None,
+        })
+    })
 }
 
 fn read_running_record(machine: &Machine) -> Option<ActivationRecord> {

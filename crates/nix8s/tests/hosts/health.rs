@@ -134,6 +134,11 @@ fn a_switch_that_breaks_a_unit_is_rolled_back_on_the_first_machine() {
     run(&lab, &["apply", "--yes"], 0);
     assert_eq!(lab.host("w2").sh("cat /run/current-system/nixos-version"), "27.05");
     run(&lab, &["status", "--check", "--timeout", "1m"], 1);
+
+    // A damaged record of a switch excuses nothing.
+    run(&lab, &["status", "--probe"], 0);
+    lab.host("w2").sh("echo '{' >/var/lib/nix8s/switch/activation.json");
+    run(&lab, &["status", "--probe"], 1);
 }
 
 /// Prints rows for `cargo xtask bench status`.
