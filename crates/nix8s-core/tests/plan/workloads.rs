@@ -359,3 +359,19 @@ fn with_the_defaults_all_members_learn_the_address_of_a_machine_that_joins_alone
     world.cluster.has_defaults = true;
     assert!(world.has_step("write-membership:cp1"), "{}", world.planned());
 }
+
+#[test]
+fn a_silent_api_does_not_mean_that_a_worker_has_no_volumes() {
+    let mut world = ready(K3s, &["cp1", "w1"]);
+    world.seen.api = Known::Unknown;
+    world.probe("w1").os = Os::Installer;
+    world.probe("w1").kubelet = false;
+    world.approval.erase.insert(name("w1"), EraseScope::System);
+    assert!(
+        world.has_wait(ReasonKind::VolumesAreUnknown) && !world.has_step("install:w1"),
+        "{}",
+        world.planned()
+    );
+    world.approval.lose_volumes = [name("w1")].into();
+    assert!(world.has_step("install:w1"), "{}", world.planned());
+}

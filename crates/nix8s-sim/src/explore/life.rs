@@ -375,7 +375,9 @@ impl Life {
                 }
                 (Cause::NeedsApproval, Some(machine)) => {
                     self.approval.max_affected = Some(1000);
-                    if let Some(Reason::HasLocalVolumes { .. }) = wait.reason {
+                    if let Some(Reason::HasLocalVolumes { .. } | Reason::VolumesAreUnknown { .. }) =
+                        wait.reason
+                    {
                         self.approval.lose_volumes.insert(machine.clone());
                     }
                     if let Some(Reason::GetsAnotherRole { .. } | Reason::TooManyAreCleaned { .. }) =

@@ -86,11 +86,16 @@ pub fn check_local_volumes(cx: &Machines<'_>, view: &MachineView<'_>) -> Option<
     if !may_lose_volumes(view) || view.is_lost() || cx.approval.lose_volumes.contains(view.name) {
         return None;
     }
-    let (seen, is_removed) = (&cx.api?.workloads, view.situation == Situation::Leave);
+    let is_removed = view.situation == Situation::Leave;
     // The volumes of a system disk that was replaced, or is half erased, are lost already.
     let loses_system = is_removed || (is_installed(view) && !view.is_half_installed(cx.cluster));
     let loses_data = is_removed || cx.approved_erase_scope(view.name) == Some(EraseScope::All);
     let name = view.name.clone();
+    let Some(seen) = cx.api.map(|api| &api.workloads) else {
+        // A restore installs only control planes whose disks are blank, and so is not held up by this.
+        let is_at_stake = !is_removed && (loses_system || loses_data) && may_have_run_pods(cx, view);
+        return is_at_stake.then_some(Reason::VolumesAreUnknown { name });
+    };
     if let Some(why) = seen.error.as_ref().filter(|_| loses_system || loses_data) {
         return Some(Reason::AwaitsUnknownWorkloads { name, why: why.clone() });
     }
@@ -102,6 +107,14 @@ pub fn check_local_volumes(cx: &Machines<'_>, view: &MachineView<'_>) -> Option<
     let lost = seen.volumes.iter().filter(|volume| volume.machine == name).filter(is_lost);
     let claims = List::new(lost.map(|volume| &volume.claim));
     (!claims.is_empty()).then_some(Reason::HasLocalVolumes { name, claims })
+}
+
+/// Whether the machine may be a node of the cluster. A computer without state has not seen the machine join.
+fn may_have_run_pods(cx: &Machines<'_>, view: &MachineView<'_>) -> bool {
+    let is_unrecorded = !view.was_provisioned()
+        && view.has_our_mark(cx.cluster)
+        && cx.seen.list_current_probes().any(|probe| probe.datastore);
+    view.history.joined.is_some() || is_unrecorded
 }
 
 /// The workloads of each node, for deciding on many candidates.
