@@ -453,4 +453,20 @@ fn workloads_have_their_pods_volumes_and_closed_budgets_and_the_cluster_keeps_th
     read(r#"watch w1 {"a/b/c":2}"#);
     assert_eq!(read("watch w2 {}"), json!({ "w1": { "a/b/c": 2 }, "w2": {} }));
     assert_eq!(read("watch w1"), json!({ "w2": {} }));
+
+    // An operator has not yet replaced the pods of one database, and another database was deleted.
+    let version = json!({ "name": "v1", "served": true, "storage": true, "schema": { "openAPIV3Schema": { "type": "object" } } });
+    let spec = json!({ "group": "db.example.com", "scope": "Namespaced", "names": { "kind": "Base", "plural": "bases" }, "versions": [version] });
+    let definition = json!({ "metadata": { "name": "bases.db.example.com" }, "spec": spec });
+    send("POST", "/apis/apiextensions.k8s.io/v1/customresourcedefinitions", definition);
+    at.server.wait_until("/apis", r#"any(.groups[]; .name == "db.example.com")"#);
+    let object =
+        json!({ "apiVersion": "db.example.com/v1", "kind": "Base", "metadata": { "name": "empty" } });
+    send("POST", "/apis/db.example.com/v1/namespaces/default/bases", object);
+    read(r#"watch w1 {"default/base/empty":1,"default/base/deleted":1}"#);
+    let seen = &read("workloads")[0];
+    assert_eq!(
+        json!([seen["default/base/empty"], seen["default/base/deleted"]]),
+        json!([[null, 0, [], null], null])
+    );
 }

@@ -10,6 +10,7 @@ mod kubeadm;
 mod metadata;
 mod node;
 mod objects;
+mod owner;
 mod pod;
 #[cfg(test)]
 mod tests;

@@ -27,7 +27,9 @@ use serde::de::DeserializeOwned;
 
 use super::PAGE_SIZE;
 use super::failure;
+use super::owner;
 use super::pod;
+use super::watched;
 use crate::port::KubeError;
 
 pub(super) async fn read_workloads(
@@ -59,7 +61,13 @@ pub(super) async fn read_workloads(
     }
     let running = ["status.phase!=Succeeded,status.phase!=Failed"].into_iter().chain(in_namespace.as_deref());
     visit_all(client, &running.collect::<Vec<_>>().join(","), |pod| tally.add_pod(pod)).await?;
-    Ok(tally.finish())
+    let mut seen = tally.finish();
+    if namespace.is_none() {
+        let watched = watched::read_entries(client).await?.into_values().flat_map(BTreeMap::into_keys);
+        let added = owner::add_workloads_without_pods(client, watched.collect(), &mut seen).await;
+        added.map_err(|why| failure::classify_error("the owner of a workload", &why))?;
+    }
+    Ok(seen)
 }
 
 async fn visit_all<K>(client: &Client, fields: &str, mut visit: impl FnMut(&K)) -> Result<(), KubeError>
