@@ -70,7 +70,7 @@
 
       # The production defaults of this date: replicated DNS, reserved memory, the audit log, and more.
       defaults = "2026-12";
-      # Encrypts the Kubernetes Secrets in etcd. This cannot be added to a running cluster.
+      # Encrypts the Kubernetes Secrets in etcd.
       secrets.encryptionAtRest = true;
 
       # The API's virtual IP, which fails over between the control planes. Choose an unused address.

@@ -94,7 +94,7 @@ clusters:
 
     # nix8s generates the secrets (join tokens, keys) and stores them encrypted in secrets/home.yaml. Do not put secrets
     # in nix8s.yaml. `recipients` lists the age keys that can decrypt them (default: the keys in .sops.yaml, or your key).
-    # `encryptionAtRest` encrypts the Kubernetes Secrets in etcd, and cannot be added to a running cluster.
+    # `encryptionAtRest` encrypts the Kubernetes Secrets in etcd.
     secrets:
       encryptionAtRest: true
       # recipients: [RECIPIENT]

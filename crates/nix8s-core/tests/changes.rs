@@ -67,7 +67,7 @@ const ROWS: &[(&str, Way, &str)] = &[
     ("secrets.sshPubKey", Rollout, r#""ssh-ed25519 AAAA""#),
     ("maintenance", Nix8sOnly, ""),
     ("notify", Nix8sOnly, ""),
-    ("secrets.encryptionAtRest", BlockedWithKubeadm, "true"),
+    ("secrets.encryptionAtRest", Rollout, "true"),
     ("secrets.files", Reconciled, r#"{ "a": { "content": "${secret:a}" } }"#),
     ("pki", Blocked, r#"{ "caCert": "./ca.crt", "caKey": "./ca.key" }"#),
     ("provisioner", Nix8sOnly, ""),

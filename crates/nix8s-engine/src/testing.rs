@@ -323,6 +323,10 @@ impl Kube for Api {
         Ok(ObservedWorkloads::default())
     }
 
+    async fn rewrite_secrets(&self) -> Result<(), KubeError> {
+        Err(KubeError::Unreachable)
+    }
+
     async fn set_watched(&self, _node: &MachineName, _ready: Option<&ReadyPods>) -> Result<(), KubeError> {
         Err(KubeError::Unreachable)
     }

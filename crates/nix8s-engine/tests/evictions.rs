@@ -120,6 +120,10 @@ impl Kube for Counted {
         self.api.read_workloads(namespace).await
     }
 
+    async fn rewrite_secrets(&self) -> Result<(), KubeError> {
+        self.api.rewrite_secrets().await
+    }
+
     async fn set_watched(&self, node: &MachineName, ready: Option<&ReadyPods>) -> Result<(), KubeError> {
         self.api.set_watched(node, ready).await
     }

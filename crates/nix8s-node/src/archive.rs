@@ -24,7 +24,7 @@ use sha2::Digest;
 use sha2::Sha256;
 
 /// The backup's description, which is the first file.
-const MANIFEST: &str = "backup.json";
+pub const MANIFEST: &str = "backup.json";
 
 /// The configuration of the cluster, without secrets.
 const CONFIGURATION: &str = "configuration.json";
@@ -34,6 +34,9 @@ pub const ETCD: &str = "etcd.db";
 
 /// The directory with files of the control plane, under their own paths.
 pub const FILES: &str = "files";
+
+/// k3s's key file for Secrets, below [`FILES`]. With this ending, it does not count as an EncryptionConfiguration of the user.
+pub const K3S_SECRETS_KEY: &str = "k3s-secrets.key";
 
 /// The server token of k3s.
 const TOKEN: &str = "files/var/lib/rancher/k3s/server/token";

@@ -141,10 +141,18 @@ pub fn back_up(machine: &Machine, wanted: &BackupRequest) -> Result<(), NodeErro
         etcd: probe.etcd_version,
         at,
         machine: wanted.machine.clone(),
+        encrypts_secrets: probe.secrets_key.is_some_and(|key| key.is_active),
     };
     let there = files.map(|path| (path.trim_start_matches('/').to_owned(), machine.resolve_path(path)));
-    let content =
-        Content { manifest: &manifest, configuration: &wanted.configuration, etcd, files: there.collect() };
+    let secrets_key =
+        Some((archive::K3S_SECRETS_KEY.to_owned(), machine.resolve_path(crate::secrets_key::K3S_FILE)))
+            .filter(|(_, path)| path.exists());
+    let content = Content {
+        manifest: &manifest,
+        configuration: &wanted.configuration,
+        etcd,
+        files: there.chain(secrets_key).collect(),
+    };
     let written = archive::write_and_hash(io::stdout().lock(), |out| {
         archive::write_backup(out, &wanted.recipients, &content)
     });

@@ -7,6 +7,7 @@ use std::io::Write;
 use std::os::unix::fs::DirBuilderExt;
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
+use std::time::SystemTime;
 
 use tempfile::NamedTempFile;
 
@@ -25,12 +26,26 @@ pub fn replace(path: &Path, mode: u32, bytes: &[u8]) -> io::Result<()> {
 
 /// Like [`replace`], with a user id and a group id.
 pub fn replace_with_owner(path: &Path, mode: u32, owner: Option<(u32, u32)>, bytes: &[u8]) -> io::Result<()> {
+    replace_prepared(path, mode, bytes, |file| {
+        owner.map_or(Ok(()), |(user, group)| std::os::unix::fs::fchown(file, Some(user), Some(group)))
+    })
+}
+
+/// Like [`replace`], for a private file with this modification time.
+pub fn replace_with_time(path: &Path, modified: SystemTime, bytes: &[u8]) -> io::Result<()> {
+    replace_prepared(path, PRIVATE, bytes, |file| file.set_modified(modified).and_then(|()| file.sync_all()))
+}
+
+fn replace_prepared(
+    path: &Path,
+    mode: u32,
+    bytes: &[u8],
+    prepare: impl FnOnce(&File) -> io::Result<()>,
+) -> io::Result<()> {
     let directory = path.parent().unwrap_or(Path::new("."));
     make_directory(directory)?;
     let temporary = write_temporary(directory, mode, bytes)?;
-    if let Some((user, group)) = owner {
-        std::os::unix::fs::fchown(temporary.as_file(), Some(user), Some(group))?;
-    }
+    prepare(temporary.as_file())?;
     temporary.persist(path)?;
     File::open(directory)?.sync_all()
 }

@@ -26,6 +26,7 @@ mod report;
 mod restore;
 mod rollback;
 mod secret_files;
+mod secrets_key;
 mod switch;
 pub mod tls;
 mod transfer;
@@ -154,7 +155,10 @@ pub fn run(args: &OnNodeArgs) -> Result<(), NodeError> {
         }
         Request::Kubeadm { of, arguments } => kubeadm::run_kubeadm(&machine, of.as_ref(), arguments),
         Request::KubeadmRenew => kubeadm::renew_certificates(&machine),
-        Request::KubeadmEncryptionKey => kubeadm::keys::create_encryption_key(&machine),
+        Request::KubeadmEncryptionKey => secrets_key::create_for_kubeadm(&machine),
+        Request::SecretsKey { action, distribution } => {
+            secrets_key::carry_out(&machine, *action, *distribution)
+        }
         Request::KubeadmOwnAuthority => {
             kubeadm::keys::install_own_authority(&machine, &parse_stdin("a certificate and a key")?)
         }

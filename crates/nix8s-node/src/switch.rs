@@ -56,6 +56,7 @@ pub fn switch_system(machine: &Machine, args: &SwitchArgs) -> Result<(), NodeErr
     if !activate.is_file() {
         return Err(failed(format!("{to} is not a NixOS system, or is not on this machine")));
     }
+    crate::secrets_key::ensure_system_reads_secrets(machine, to)?;
     // The last switch may have ended with a boot into a system that nix8s does not manage, and such a system does not record the
     // result.
     match resume_after_reboot(machine) {

@@ -91,7 +91,16 @@ impl Kube for SimKube {
             let endpoint = etcd.and_then(|etcd| etcd.endpoint.clone());
             let platforms = w.common.platforms.clone();
             let watched = w.common.watched.clone();
-            Ok(ObservedApi { nodes, platforms, kubeadm, endpoint, watched, ..ObservedApi::default() })
+            let are_secrets_encrypted = etcd.is_some_and(|etcd| etcd.encrypts);
+            Ok(ObservedApi {
+                nodes,
+                platforms,
+                kubeadm,
+                endpoint,
+                watched,
+                are_secrets_encrypted,
+                ..ObservedApi::default()
+            })
         })
         .await
     }
@@ -229,6 +238,12 @@ impl Kube for SimKube {
             Ok(w.describe_workloads())
         })
         .await
+    }
+
+    async fn rewrite_secrets(&self) -> Result<(), KubeError> {
+        self.shared
+            .with_world(|w| w.is_api_reachable().then(|| w.rewrite_secrets()))
+            .ok_or(KubeError::Unreachable)
     }
 
     async fn set_watched(&self, node: &MachineName, ready: Option<&ReadyPods>) -> Result<(), KubeError> {

@@ -136,6 +136,8 @@ in
 
     nix8s.apiServer = lib.mkIf cluster.secrets.encryptionAtRest {
       flags.encryption-provider-config = "${encryption}/config.json";
+      # nix8s activates the key of a running cluster without another restart.
+      flags.encryption-provider-config-automatic-reload = "true";
       mounts.encryption = {
         hostPath = encryption;
         readOnly = true;

@@ -80,7 +80,7 @@ pub struct Foundation {
     /// The pod network (CNI); `None` if the system does not report it.
     #[serde(default)]
     pub cni: Option<String>,
-    /// The enabled settings that only a new kubeadm cluster can get, by key.
+    /// The enabled settings that an adopted kubeadm cluster would not get by a switch, by key.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub protections: Vec<String>,
     /// The settings of the distribution whose change needs more than a rollout.
@@ -100,6 +100,9 @@ pub struct Foundation {
 
 /// The keys of [`Foundation::protections`]. `nix/nixos/system.nix` has the same keys.
 const PROTECTIONS: [&str; 3] = ["network.mesh", "pki", "secrets.encryptionAtRest"];
+
+/// The protections that only a new cluster can get.
+const FIXED_PROTECTIONS: [&str; 2] = ["network.mesh", "pki"];
 
 fn list_protections(cluster: &Cluster) -> Vec<String> {
     let secrets = &cluster.secrets;
@@ -138,7 +141,9 @@ impl Foundation {
         }
         let describe =
             |it: &Self, key| if it.protections.iter().any(|own| own == key) { "on" } else { "off" };
-        if let Some(key) = PROTECTIONS.into_iter().find(|key| describe(self, *key) != describe(other, *key)) {
+        if let Some(key) =
+            FIXED_PROTECTIONS.into_iter().find(|key| describe(self, *key) != describe(other, *key))
+        {
             return Some((key, describe(self, key).to_owned(), describe(other, key).to_owned()));
         }
         if self.is_configured_otherwise && !other.as_configured {

@@ -50,6 +50,9 @@ pub struct Manifest {
     pub at: Timestamp,
     /// The control plane that it was taken from.
     pub machine: MachineName,
+    /// Whether the Secrets in the backup are encrypted by `secrets.encryptionAtRest`.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub encrypts_secrets: bool,
 }
 
 /// What the state directory records about the newest backup.
@@ -205,6 +208,11 @@ pub fn find_restore_obstacle(manifest: &Manifest, cluster: &Cluster, installed: 
             "the backup is from a {distribution} cluster, but {of} is configured for {}",
             cluster.distribution
         ));
+    }
+    if manifest.encrypts_secrets && !cluster.secrets.encryption_at_rest && !cluster.has_own_kubernetes() {
+        return Some(
+            "the Secrets in the backup are encrypted: set `secrets.encryptionAtRest: true`, and run `nix8s apply`".to_owned(),
+        );
     }
     (kubernetes.minor > installed.minor).then(|| {
         format!(

@@ -374,6 +374,18 @@ pub enum Effect {
         /// The number of pods.
         replicas: u32,
     },
+    /// Gives control planes the key for Secrets. A new key is only staged.
+    ShareSecretsKey {
+        /// The control plane that has the key, or creates it.
+        from: MachineName,
+        /// The control planes that get a copy.
+        to: Vec<MachineName>,
+    },
+    /// Makes the API servers write Secrets with their key, and writes every Secret again.
+    EncryptSecrets {
+        /// All control planes.
+        machines: Vec<MachineName>,
+    },
     /// Deletes objects that were applied and are no longer configured.
     DeleteObjects {
         /// The set that they belonged to.

@@ -199,9 +199,9 @@ pub struct Probe {
     /// Whether etcd has stopped because it has lost data that the other members expect it to have.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub data_lost: bool,
-    /// k3s: whether a server encrypts Secrets in the datastore.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub encrypts: bool,
+    /// The key with which the machine's API server encrypts Secrets.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub secrets_key: Option<SecretsKey>,
     /// Whether the machine has any state of a Kubernetes distribution: certificates, node password, kubelet files.
     pub distribution_state: bool,
     /// The machine's record of the latest restore or recovery.
@@ -261,6 +261,15 @@ pub struct Probe {
     pub space: Vec<DiskSpace>,
 }
 
+/// A control plane's key for Secrets.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SecretsKey {
+    /// The digest of the key.
+    pub digest: String,
+    /// Whether Secrets are written with the key. Otherwise the key is staged, and only serves to read.
+    pub is_active: bool,
+}
+
 /// The free space in the file system of a path.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DiskSpace {
@@ -313,7 +322,7 @@ impl Probe {
             sqlite: false,
             serves_api: false,
             data_lost: false,
-            encrypts: false,
+            secrets_key: None,
             distribution_state: false,
             procedure: None,
             shared_record: None,
@@ -406,6 +415,9 @@ pub struct ObservedApi {
     /// record, so that any computer can continue the rollout.
     #[serde(skip)]
     pub watched: BTreeMap<MachineName, ReadyPods>,
+    /// Whether nix8s has encrypted all Secrets. The note is in etcd, so that it disappears when an older backup is restored.
+    #[serde(skip)]
+    pub are_secrets_encrypted: bool,
     /// With the production defaults: the distribution's DNS server and ingress controller, by name.
     #[serde(skip)]
     pub bundled: BTreeMap<String, crate::objects::bundled::BundledDeployment>,

@@ -34,6 +34,7 @@ pub mod reachability;
 pub mod redfish;
 pub mod script;
 pub mod secrets;
+pub mod secrets_key;
 pub mod skopeo;
 pub mod sops;
 pub mod sops_yaml;

@@ -145,6 +145,7 @@ fn the_newest_backup_is_checked_when_the_last_check_is_older_than_configured() {
 fn a_backup_that_does_not_fit_is_refused_with_the_reason() {
     let cluster = ready(K3s, &["cp1"]).cluster;
     let fits = Manifest {
+        encrypts_secrets: false,
         version: 1,
         cluster: cluster.name.clone(),
         uid: None,

@@ -423,25 +423,6 @@ fn a_cluster_of_kubeadm_keeps_the_address_of_its_api() {
     assert!(!plan.contains(":cp1"), "{plan}");
 }
 
-/// Each k3s server would generate its own key, or could not read what the others wrote.
-#[test]
-fn encryption_of_secrets_is_not_changed_on_several_servers() {
-    let refused = |world: &World| world.planned().contains("`secrets.encryptionAtRest` of prod is");
-    let mut world = ready(K3s, &["cp1", "cp2", "cp3", "w1"]);
-    assert!(!refused(&world));
-    world.cluster.secrets.encryption_at_rest = true;
-    assert!(refused(&world), "{}", world.planned());
-    for name in ["cp1", "cp2", "cp3"] {
-        world.probe(name).encrypts = true;
-    }
-    assert!(!refused(&world), "the cluster was created with encryption");
-    world.cluster.secrets.encryption_at_rest = false;
-    assert!(refused(&world), "the Secrets would be unreadable");
-    let mut alone = ready(K3s, &["cp1", "w1"]);
-    alone.cluster.secrets.encryption_at_rest = true;
-    assert!(!refused(&alone), "{}", alone.planned());
-}
-
 #[test]
 fn silent_control_planes_that_break_the_majority_are_reported_together() {
     let mut world = ready(K3s, &["cp1", "cp2", "cp3", "w1"]);

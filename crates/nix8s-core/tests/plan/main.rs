@@ -12,6 +12,7 @@ mod creation;
 mod departures;
 mod destroy;
 mod doubt;
+mod encryption;
 mod etcd;
 mod faults;
 mod hardware;

@@ -20,7 +20,7 @@ use crate::world::*;
 const DB: &str = "default/statefulset/db";
 
 impl World {
-    fn api(&mut self) -> &mut ObservedApi {
+    pub fn api(&mut self) -> &mut ObservedApi {
         let Known::Known(api) = &mut self.seen.api else { panic!("the API is silent") };
         api
     }
@@ -41,18 +41,18 @@ impl World {
     }
 
     /// Lets a machine finish its update, before which the database had two ready pods.
-    fn finish_update(&mut self, machine: &str) {
+    pub fn finish_update(&mut self, machine: &str) {
         let system = self.seen.wanted.as_option().unwrap()[&name(machine)].clone();
         self.history(machine).good = Some(system.path.clone());
         self.probe(machine).running = Some(system);
         self.api().watched.insert(name(machine), [(DB.to_owned(), 2)].into());
     }
 
-    fn has_step(&self, id: &str) -> bool {
+    pub fn has_step(&self, id: &str) -> bool {
         self.plan().steps.iter().any(|step| step.id == id)
     }
 
-    fn has_wait(&self, kind: ReasonKind) -> bool {
+    pub fn has_wait(&self, kind: ReasonKind) -> bool {
         self.plan().waits.iter().any(|wait| wait.kind == kind)
     }
 }

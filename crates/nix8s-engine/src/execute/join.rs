@@ -66,7 +66,12 @@ pub async fn init_cluster(world: &World, name: &MachineName) -> StepResult {
             run_checked(world, "telling k0s to initialise the cluster", &k0s::init_cluster(machine)).await?;
         }
     }
-    wait_for_node(world, name, Some(name)).await
+    let joined = wait_for_node(world, name, Some(name)).await?;
+    if world.cluster.secrets.encryption_at_rest {
+        // This only notes that no Secret is in plain text. If it fails, the next plan has a step for that.
+        let _ = super::encryption::rewrite_secrets(world).await;
+    }
+    Ok(joined)
 }
 
 /// Checks that the machine can pull images. Without images, kubeadm fails with a timeout, and k3s reports a Ready node on which no
@@ -136,7 +141,7 @@ pub async fn keep_running_kubernetes(
         Distribution::Kubeadm => {
             let probe = probe_machine(world, machine, "checking whether it runs Kubernetes").await?;
             if probe.datastore && probe.running.is_none_or(|system| system.foundation.is_none()) {
-                let message = "pki, network.mesh and secrets.encryptionAtRest cannot be added to a running kubeadm cluster";
+                let message = "pki, network.mesh and secrets.encryptionAtRest cannot be added while a running kubeadm cluster is adopted";
                 return Err(with_hint(permanent(message), "remove these keys, then `nix8s node retry`"));
             }
             Ok(())
@@ -208,6 +213,9 @@ pub async fn begin_join(
     ensure_images_are_reachable(world, machine).await?;
     if role == Role::ControlPlane {
         super::platform::admit_control_plane(world, machine).await?;
+        if world.cluster.secrets.encryption_at_rest && !world.cluster.has_own_kubernetes() {
+            super::encryption::copy_key(world, via, machine).await?;
+        }
     }
     match world.cluster.distribution {
         Distribution::K3s => {
@@ -258,14 +266,6 @@ async fn join_kubeadm(world: &World, machine: &Machine, role: Role, via: &Machin
     let key = match role {
         Role::ControlPlane => {
             remove_unstarted_members(world, via).await?;
-            if world.cluster.secrets.encryption_at_rest {
-                let doing = format!("copying the encryption key for Secrets from {}", via.name);
-                let keys = run_checked(world, &doing, &on_node::read_file(via, kubeadm::ENCRYPTION_FILE))
-                    .await?
-                    .stdout;
-                run_checked(world, &doing, &on_node::write_file(machine, kubeadm::ENCRYPTION_FILE, keys))
-                    .await?;
-            }
             let doing = format!("creating a certificate key on {}", via.name);
             let output = run_checked(world, &doing, &kubeadm::upload_certs(via)).await?;
             Some(kubeadm::parse_certificate_key(&output.stdout).map_err(not_understood)?)

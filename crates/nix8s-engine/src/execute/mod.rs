@@ -6,6 +6,7 @@ mod bmc;
 mod cluster;
 mod copy;
 mod creation;
+mod encryption;
 mod failure;
 mod gates;
 mod install;
@@ -400,6 +401,8 @@ async fn run_effect(world: &World, effect: &Effect, hold: &mut ObstacleReporter)
             let gone = objects::LeftoverObjects { objects, stay, ends: *ends };
             objects::delete_objects(world, set, gone).await
         }
+        Effect::ShareSecretsKey { from, to } => encryption::share_key(world, from, to).await,
+        Effect::EncryptSecrets { machines } => encryption::encrypt_secrets(world, machines).await,
         Effect::Replicate { deployment, replicas } => {
             workloads::replicate(world, deployment, *replicas).await
         }

@@ -61,6 +61,9 @@ pub trait Kube: Send + Sync {
     /// Writes or, with `None`, deletes a machine's entry in [`ObservedApi::watched`].
     async fn set_watched(&self, node: &MachineName, ready: Option<&ReadyPods>) -> Result<(), KubeError>;
 
+    /// Writes every Secret again, so that the API server stores it with its current key, and notes in the cluster that this is done.
+    async fn rewrite_secrets(&self) -> Result<(), KubeError>;
+
     /// Deletes a Node object if it still has this uid; a missing node is no error.
     async fn delete_node(&self, node: &MachineName, uid: &str) -> Result<(), KubeError>;
 

@@ -6,6 +6,7 @@ use std::path::Path;
 use std::path::PathBuf;
 use std::time::Instant;
 
+use nix8s_core::model::Distribution;
 use nix8s_core::tool::k3s;
 use nix8s_core::value::redacted::Redacted;
 
@@ -18,6 +19,8 @@ use crate::backup::ScratchDirectory;
 use crate::error::NodeError;
 use crate::failed;
 use crate::machine::Machine;
+use crate::secrets_key;
+use crate::secrets_key::KeyFile;
 
 /// k3s's files with the identity of the cluster. k3s creates them again from its data.
 const IDENTITY: [&str; 3] = ["tls", "cred", "token"];
@@ -33,7 +36,19 @@ pub fn restore_backup(machine: &Machine, directory: &ScratchDirectory) -> Result
     fs::remove_dir_all(&restored).map_err(cannot)?;
     machine.run(&["systemctl", "stop", "k3s.service"])?;
     let server = machine.resolve_path("/var/lib/rancher/k3s/server");
+    let sources = [
+        directory.join(archive::FILES).join(archive::K3S_SECRETS_KEY),
+        machine.resolve_path(secrets_key::K3S_FILE),
+        machine.resolve_path(super::K3S_KEY_COPY),
+    ];
+    let key = sources
+        .iter()
+        .find_map(|path| fs::read_to_string(path).ok())
+        .filter(|_| secrets_key::is_enabled(machine))
+        .map(KeyFile);
     move_aside(machine, &IDENTITY.map(|name| server.join(name)))?;
+    // k3s replaces the key by the key in the snapshot, which has none if k3s has generated its key after the cluster was created.
+    key.map_or(Ok(()), |key| key.write(machine, Distribution::K3s))?;
     // The data is encrypted with the token from the time of the backup. `nix8s restore` delivers the current token afterwards.
     let token =
         fs::read_to_string(directory.join(archive::FILES).join(k3s::SAVED_TOKEN.trim_start_matches('/')));

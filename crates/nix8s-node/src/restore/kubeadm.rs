@@ -21,12 +21,18 @@ use crate::failed;
 use crate::kubeadm;
 use crate::kubeadm::etcd::MANIFEST;
 use crate::machine::Machine;
+use crate::secrets_key;
+use crate::secrets_key::KeyFile;
 
 /// Restores etcd's data and the certificate authorities, from which kubeadm creates everything else.
 pub fn restore_backup(machine: &Machine, directory: &ScratchDirectory) -> Result<(), NodeError> {
     clean_keeping_data(machine, Distribution::Kubeadm)?;
     restore_authorities(machine, directory, "/etc/kubernetes/pki")?;
     super::keys::restore_unpacked_files(machine, directory)?;
+    // A backup from before the encryption has no key, and the API server would not start without one.
+    if secrets_key::is_enabled(machine) && KeyFile::read(machine, Distribution::Kubeadm)?.is_none() {
+        secrets_key::create_for_kubeadm(machine)?;
+    }
     let (name, url) = read_etcd_member(machine)?;
     let member = [
         format!("--name={name}"),

@@ -38,9 +38,13 @@ use super::machine::Machine;
 use crate::archive;
 use crate::error::NodeError;
 use crate::file::PRIVATE;
+use crate::secrets_key::KeyFile;
 
 /// The directory of the unpacked backup, while it is needed.
 const UNPACKED: &str = "/var/lib/nix8s/restored";
+
+/// k3s's key for Secrets, next to the data that was set aside.
+const K3S_KEY_COPY: &str = "/var/lib/nix8s/replaced-etcd/encryption-config.json";
 
 /// Unpacks the backup that nix8s has sent to this machine, and deletes the archive. nix8s sends the backup again for another
 /// attempt.
@@ -54,6 +58,16 @@ fn unpack_backup(machine: &Machine) -> Result<ScratchDirectory, NodeError> {
     // The disk needs room for the unpacked archive, and for the data that is restored from it.
     directory.ensure_free_space(read_unpacked_size(&file).map_err(cannot)?.saturating_mul(2))?;
     tar::Archive::new(GzDecoder::new(file)).unpack(directory.join("")).map_err(cannot)?;
+    let manifest: Value =
+        serde_json::from_slice(&fs::read(directory.join(archive::MANIFEST)).unwrap_or_default())
+            .unwrap_or_default();
+    if manifest["encryptsSecrets"] == true
+        && !crate::secrets_key::is_enabled(machine)
+        && machine.probe()?.secrets_key.is_none()
+    {
+        let message = "the Secrets in the backup are encrypted, and this machine's system lacks `secrets.encryptionAtRest`";
+        return Err(failed(message).hint("Run `nix8s apply` first."));
+    }
     Ok(directory)
 }
 
@@ -119,6 +133,9 @@ pub fn restore_backup(machine: &Machine, distribution: Distribution, name: &str)
         Distribution::K0s => k0s::restore_backup(machine, &directory)?,
     }
     delete_other_control_plane_nodes(machine, distribution, name)?;
+    if crate::secrets_key::is_enabled(machine) {
+        crate::secrets_key::store_in_datastore(machine, distribution)?;
+    }
     // The backup contains the Lease that `apply` or `run` held while making it. nix8s on another computer would wait a minute for
     // that run.
     delete_leases(machine, distribution, &["nix8s"])
@@ -183,6 +200,12 @@ pub fn clean_keeping_data(machine: &Machine, distribution: Distribution) -> Resu
     let keys = super::backup::find_encryption_config(machine, distribution)
         .filter(|path| path.starts_with("/etc/kubernetes/pki/") || path.starts_with("/var/lib/k0s/"));
     let data = machine.resolve_path(distribution.row().etcd_data).join("member");
+    // The datastore lacks a key that k3s has generated after the cluster was created.
+    if let Some(key) = KeyFile::read(machine, Distribution::K3s)? {
+        machine
+            .write(K3S_KEY_COPY, key.0.as_bytes())
+            .map_err(|error| failed("could not keep the key for Secrets").because(error))?;
+    }
     let kept = keys
         .map(|path| machine.resolve_path(&path))
         .into_iter()

@@ -12,6 +12,7 @@ mod recovery;
 mod remote_build;
 mod request;
 mod secret;
+mod secrets_key;
 mod switch;
 mod terraform;
 mod this_computer;

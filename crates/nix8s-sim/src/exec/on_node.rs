@@ -200,8 +200,7 @@ fn build_probe(world: &World, host: &Host) -> Probe {
         sqlite: false,
         serves_api: world.is_healthy_voter(host) && world.is_api_up(),
         data_lost: false,
-        encrypts: host.kube.datastore.is_some()
-            && world.common.etcd.as_ref().is_some_and(|etcd| etcd.encrypts),
+        secrets_key: world.find_secrets_key(host).filter(|_| nixos),
         distribution_state: kube.state.is_some() || kube.datastore.is_some(),
         procedure: host
             .installed

@@ -4,7 +4,6 @@ use nix8s_core::secret::Secret;
 use nix8s_core::state::observed::Cleanup;
 use nix8s_core::tool::Command;
 use nix8s_core::tool::Output;
-use nix8s_core::tool::kubeadm::ENCRYPTION_FILE;
 use nix8s_core::tool::on_node::NodeRequest as Request;
 use nix8s_core::tool::on_node::request::K0sTurn;
 use nix8s_core::tool::on_node::request::KubeadmAuthorities;
@@ -36,9 +35,9 @@ impl SimExec {
         let succeed = |takes| self.run_effect(to, takes, |_, _| succeed_with(""));
         match request {
             Request::Probe => self.run_effect(to, (0, 2), on_node::probe).await,
-            // The simulated API server uses no keys.
+            // A simulated cluster gets its keys when it is created.
             Request::KubeadmEncryptionKey | Request::KubeadmOwnAuthority => succeed((0, 1)).await,
-            Request::Read { path } | Request::Write { path } if path == ENCRYPTION_FILE => succeed((0, 1)).await,
+            Request::SecretsKey { action, .. } => self.run_effect_now(to, |w, m| super::secrets_key::carry_out(w, m, *action, input)),
             Request::Write { path } => self.run_effect(to, (0, 2), |w, m| on_node::write_file(w, m, path, input.to_owned())).await,
             Request::Read { path } if path == "/var/lib/nix8s/secrets/token" => Ok(succeed_with(
                 self.shared.with_world(|w| render_value(&Secret::Token, w.read_token_file(&to.name))),

@@ -25,6 +25,11 @@ use crate::world::host::SwitchState;
 impl SimExec {
     pub(super) async fn switch(&self, to: &Connection, arguments: &SwitchArgs) -> Result<Output, ExecError> {
         let (path, reboot) = (&arguments.system, arguments.reboot);
+        if let Some(refusal) =
+            self.shared.with_world(|w| super::secrets_key::refuse_system(w, &to.name, path))
+        {
+            return Ok(refusal);
+        }
         if arguments.boot_only {
             return self.run_effect(to, (2, 8), |w, m| set_boot_default(w, m, path)).await;
         }

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use nix8s_core::model::Cluster;
+use nix8s_core::model::Distribution;
 use nix8s_core::model::Machine;
 use nix8s_core::model::MachineName;
 use nix8s_core::model::Parts;
@@ -108,7 +109,10 @@ fn apply_random_change(life: &mut Life, fleet: &mut Cluster, tag: &str) {
         }
         3 => change_all_systems(fleet, |p| p.kernel = format!("kernel {tag}")),
         4 => change_all_systems(fleet, |p| p.rest = format!("rest {tag}")),
-        5 => change_all_systems(fleet, |p| p.kubernetes = format!("kubernetes {tag}")),
+        5 => {
+            change_all_systems(fleet, |p| p.kubernetes = format!("kubernetes {tag}"));
+            fleet.secrets.encryption_at_rest |= fleet.distribution != Distribution::K0s;
+        }
         6 => change_one_system(life, fleet, tag),
         7 => add_machines(life, fleet, Role::Worker),
         8 => add_machines(life, fleet, Role::ControlPlane),

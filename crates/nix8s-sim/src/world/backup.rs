@@ -10,6 +10,7 @@ use nix8s_core::secret::Secret;
 use nix8s_core::secret::backup;
 use nix8s_core::secret::backup::LastBackup;
 use nix8s_core::secret::backup::Manifest;
+use nix8s_core::state::observed::SecretsKey;
 use serde::Deserialize;
 use serde::Serialize;
 
@@ -68,6 +69,7 @@ impl World {
             etcd: None,
             at,
             machine: via.clone(),
+            encrypts_secrets: etcd.encrypts,
         };
         let backup = Backup {
             name: backup::format_name(&self.fleet.name, at, None),
@@ -100,6 +102,9 @@ impl World {
             Distribution::Kubeadm => None,
         };
         let version = self.version_on(name);
+        let generated = (self.fleet.secrets.encryption_at_rest && self.loads_secrets_key(name))
+            .then(|| SecretsKey { digest: String::new(), is_active: true });
+        let secrets_key = self.hosts.get(name).and_then(|host| host.kube.secrets_key.clone()).or(generated);
         let kube = KubeState {
             role_file: role_file.map(str::to_owned),
             state: Some(JoinState::Joined(etcd.id)),
@@ -107,6 +112,7 @@ impl World {
             components: version.clone().filter(|_| role_file.is_none()),
             certificates_end: Some(self.now + CERTIFICATE_VALIDITY),
             authority: etcd.authority,
+            secrets_key,
             ..KubeState::default()
         };
         if let Some(host) = self.host_mut(name) {

@@ -39,7 +39,7 @@ pub struct Etcd {
     /// kubeadm: the API endpoint in the ClusterConfiguration.
     #[serde(default)]
     pub endpoint: Option<String>,
-    /// k3s: whether Secrets are encrypted at rest.
+    /// Whether all Secrets are encrypted at rest.
     #[serde(default)]
     pub encrypts: bool,
     /// The CAs that joining machines get, and that k3s servers load when they start.

@@ -11,6 +11,7 @@ use nix8s_core::model::Version;
 use nix8s_core::model::hardware::DiskDetails;
 use nix8s_core::secret::procedure::ProcedureRecord;
 use nix8s_core::state::observed::IdentityMark;
+use nix8s_core::state::observed::SecretsKey;
 use serde::Deserialize;
 use serde::Serialize;
 
@@ -200,6 +201,9 @@ pub struct KubeState {
     /// The CAs in the machine's staging file.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub staged: Option<Authority>,
+    /// The key for Secrets, if nix8s has written the file.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub secrets_key: Option<SecretsKey>,
     /// Whether a token file has changed since k3s has started.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub has_older_tokens: bool,

@@ -98,16 +98,7 @@ impl World {
             (Role::None, _, _) => Started::Not,
             // "bootstrap data already found and encrypted with different token"
             (Role::ControlPlane, Some(_), _) if has_other_token => Started::Later,
-            (Role::ControlPlane, Some(id), _) if Some(id) == current && member => {
-                let encrypts = self.fleet.secrets.encryption_at_rest;
-                // A single server can start encrypting at any time.
-                if let Some(etcd) = &mut self.common_mut().etcd
-                    && etcd.members.len() == 1
-                {
-                    etcd.encrypts |= encrypts;
-                }
-                self.mark_joined(name, id)
-            }
+            (Role::ControlPlane, Some(id), _) if Some(id) == current && member => self.mark_joined(name, id),
             // etcd refuses: this member was removed, or the data belongs to another cluster.
             (Role::ControlPlane, Some(_), _) => Started::Later,
             // "duplicate node name found": the machine has lost its data, and etcd still has a member with its name.

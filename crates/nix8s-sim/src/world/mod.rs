@@ -4,6 +4,7 @@
 pub mod authority;
 pub mod backup;
 pub mod due;
+mod encryption;
 pub mod equipment;
 pub mod etcd;
 pub mod host;

@@ -32,6 +32,9 @@ pub struct BuiltSystem {
     pub role: Role,
     /// Its Kubernetes distribution.
     pub distribution: Distribution,
+    /// Whether the system is known to be built without `secrets.encryptionAtRest`.
+    #[serde(default)]
+    pub lacks_encryption: bool,
 }
 
 /// How a system is broken.
@@ -119,6 +122,7 @@ pub fn evaluate_system(
         system: System { path, parts, version, foundation, layout, needs, warnings: Vec::new() },
         role: machine.role,
         distribution,
+        lacks_encryption: false,
     })
 }
 
@@ -200,6 +204,7 @@ impl World {
     pub fn record_system(&mut self, mut kind: BuiltSystem) {
         // A running system does not report its needs.
         kind.system.needs = None;
+        kind.lacks_encryption = !self.fleet.secrets.encryption_at_rest;
         let path = kind.system.path.clone();
         if self.systems.contains_key(&path) {
             return;

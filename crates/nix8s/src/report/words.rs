@@ -97,6 +97,8 @@ pub fn describe_effect(effect: &Effect) -> String {
         Effect::UnwatchWorkloads { .. } => "stop watching the workloads".to_owned(),
         Effect::ReleaseAddress { .. } => "hand the API address over".to_owned(),
         Effect::CheckPower { .. } => "mark as out of service, if the BMC reports that it is off".to_owned(),
+        Effect::ShareSecretsKey { .. } => "give the control planes a key for Secrets".to_owned(),
+        Effect::EncryptSecrets { .. } => "encrypt all Secrets".to_owned(),
         Effect::Replicate { deployment, replicas: 1 } => format!("run 1 pod of {deployment}"),
         Effect::Replicate { deployment, replicas } => {
             format!("run {deployment} on {replicas} machines, with a disruption budget")

@@ -2,7 +2,7 @@
 //! uncordon is the peer. docs/reference/performance.md has the results.
 
 pub mod clients;
-mod security;
+pub mod security;
 
 use nix8s_lab::CHARTS;
 use nix8s_lab::Distribution;
@@ -85,8 +85,17 @@ fn measure_availability(distribution: Distribution) {
 
 /// Installs a cluster with the settings that `nix8s init` writes. Returns false if the test has to be skipped.
 pub fn install_new_project(lab: &Lab, distribution: Distribution) -> bool {
+    select_defaults(lab);
+    install_project(lab, distribution)
+}
+
+pub fn select_defaults(lab: &Lab) {
     set(lab, "defaults", "2026-12");
     set(lab, "secrets", "{ encryptionAtRest: true }");
+}
+
+/// Installs a cluster with a virtual IP and a pod network. Returns false if the test has to be skipped.
+pub fn install_project(lab: &Lab, distribution: Distribution) -> bool {
     set(lab, "ha", &format!("{{ mode: keepalived, vip: {VIP}, interface: eth0 }}"));
     // CoreDNS does not start without a server to forward to. The lab's networkd does not pass on the servers of an interface.
     let servers = "    nixos: { networking: { nameservers: [10.80.0.1] } }\n    nixosModules:";

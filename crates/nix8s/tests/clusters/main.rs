@@ -16,6 +16,7 @@ mod complete;
 mod conformance;
 mod cozystack;
 mod created;
+mod defaults;
 mod doctor;
 mod facts;
 mod faults;

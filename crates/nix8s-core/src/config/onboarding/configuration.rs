@@ -99,7 +99,7 @@ impl NewCluster<'_> {
             "    # Snapshots of etcd stay on the control planes. Add `backup` for copies that survive the machines.\n    \
              etcd: { snapshot: { interval: 6h, retention: 20 } }\n    \
              secrets:\n      \
-             # Encrypts the Kubernetes Secrets in etcd. This cannot be added to a running cluster.\n      \
+             # Encrypts the Kubernetes Secrets in etcd.\n      \
              encryptionAtRest: true\n      \
              # The age keys that can decrypt the cluster's secrets.\n      \
              # recipients: [RECIPIENT]\n\n    \

@@ -195,6 +195,8 @@ impl<'a> Check<'a> {
             | EffectKind::CheckPower
             | EffectKind::ReturnToService
             | EffectKind::Replicate
+            | EffectKind::ShareSecretsKey
+            | EffectKind::EncryptSecrets
             | EffectKind::Procedure
             | EffectKind::RunScript => (true, true),
         };

@@ -91,6 +91,8 @@ sentences! {
     ApiServerStops "the API server on the machine is about to stop";
     StatefulPodsAreStuck "Kubernetes replaces the stateful pods of a silent node only if the machine is known to be off";
     SurvivesOneMachine "`defaults` keeps it available when one machine is lost";
+    KeyComesFirst "every API server must be able to read encrypted Secrets before one writes them";
+    SecretsMayBePlain "`secrets.encryptionAtRest` is on, and etcd may have Secrets from before";
     HasOneNode "only one node can run it";
     RunsAgain "the machine runs again";
     PodsMayReturn "the node can accept pods again";

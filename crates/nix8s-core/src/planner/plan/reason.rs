@@ -448,8 +448,8 @@ add_upkeep_reasons! {
     [OtherCluster] EndpointIsVip { cluster: String, is: String }
         "the API of {cluster} is at {is}, which kubeadm cannot change: set `ha.vip` to that address, or create a cluster with another name";
     [OtherCluster] EncryptionDiffers { cluster: String, wanted: bool, is: bool }
-        "`secrets.encryptionAtRest` of {cluster} is {wanted} in the configuration, but {is} on its servers. During a rolling restart, the \
-         servers could not read each other's Secrets: set {is} again, or change it by hand (https://docs.k3s.io/cli/secrets-encrypt)";
+        "`secrets.encryptionAtRest` of {cluster} is {wanted} in the configuration, but {is} on its control planes, which could no longer \
+         read the Secrets: set {is} again";
     [OtherCluster] ControlPlaneMoves { name: MachineName, is: IpAddr, wanted: IpAddr }
         "{name} has the address {is} in etcd, but {wanted} in the configuration: set `ip: {is}` again. To change it, run {} and {}, give the \
          machine its new address, change `ip`, and run {} and {}" => Remove { machine: name }, Apply, Undelete { machine: name }, Apply;

@@ -41,6 +41,16 @@ macro_rules! add_upkeep_reasons {
         => LoseVolumes { machine: name };
     [Earlier] AddressHolderLast { name: MachineName, other: MachineName } "{name} waits for {other}: the holder of the API address is changed last";
 
+    // The encryption of Secrets.
+    [Earlier] AwaitsSecretsKey { name: MachineName } "{name} waits for the key that encrypts Secrets";
+    [Earlier] JoinsAfterEncryption { name: MachineName, via: MachineName }
+        "{name} joins when {via} runs with `secrets.encryptionAtRest`. If {via} cannot be updated, add that setting after the join";
+    [Earlier] EncryptionAwaitsMachine { name: MachineName }
+        "the Secrets are encrypted when every control plane works and runs its configured system, which {name} does not";
+    [Refused] SecretsKeysDiffer { name: MachineName, other: MachineName }
+        "{name} and {other} have different keys for Secrets, and cannot read what the other writes: put all keys into the \
+         EncryptionConfiguration of every control plane";
+
     // etcd's quorum.
     [Quorum] MembersAreIll { name: MachineName, ill: List }
         "{name} joins once every etcd member is healthy and can vote; still waiting for {ill}";

@@ -1,6 +1,7 @@
 //! control-plane: initialises the cluster once, then joins the other control planes one at a time.
 
 use super::assessment::context::PlanContext;
+use super::assessment::encryption;
 use super::assessment::failure::find_blocker;
 use super::assessment::joining;
 use super::assessment::machines::Machines;
@@ -332,8 +333,9 @@ fn explain_blocked_join(
     if let Some(why) = view.health_check_error() {
         return Reason::FailedBeforeJoining { name, why: why.to_owned() };
     }
-    if let Some(reason) =
-        joining::check_version_too_new(cx, view).or_else(|| joining::check_version_too_old(cx, view))
+    if let Some(reason) = joining::check_version_too_new(cx, view)
+        .or_else(|| joining::check_version_too_old(cx, view))
+        .or_else(|| encryption::await_join_target(cx, view))
     {
         return reason;
     }

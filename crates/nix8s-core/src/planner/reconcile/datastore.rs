@@ -17,8 +17,9 @@ use crate::tool::etcd;
 /// The least unused space that justifies a defragmentation, during which the member does not answer.
 const RECLAIMABLE_MIN_BYTES: u64 = 200 << 20;
 
-/// Plans defragmenting one member at a time.
+/// Plans the encryption of Secrets, and defragmenting one member at a time.
 pub(super) fn plan(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>) {
+    super::encryption::plan(cx, out);
     let data = |view: &MachineView<'_>| view.probe.and_then(|probe| probe.etcd_data);
     let members =
         cx.views.values().filter(|view| view.is_control_plane_node() || view.joined_as_control_plane());

@@ -163,8 +163,21 @@ fn assume_effect(cluster: &Cluster, seen: &mut Observed, effect: &Effect, now: T
         Effect::Init { machine } => {
             seen.api = Known::Known(ObservedApi::default());
             assume_joined(cluster, seen, machine, Role::ControlPlane);
+            if cluster.secrets.encryption_at_rest {
+                assume_encrypted(seen, std::slice::from_ref(machine));
+            }
         }
-        Effect::Join { machine, role, .. } => assume_joined(cluster, seen, machine, *role),
+        Effect::Join { machine, role, via, .. } => {
+            assume_joined(cluster, seen, machine, *role);
+            if *role == Role::ControlPlane {
+                assume_key_copied(seen, via, machine);
+            }
+        }
+        Effect::ShareSecretsKey { from, to } => {
+            change_probe(seen, from, |probe| _ = probe.secrets_key.get_or_insert_default());
+            to.iter().for_each(|machine| assume_key_copied(seen, from, machine));
+        }
+        Effect::EncryptSecrets { machines } => assume_encrypted(seen, machines),
         Effect::Copy { machine, system, .. } | Effect::Build { machine, system, remote: true, .. } => {
             change_probe(seen, machine, |probe| {
                 probe.copied.insert(system.clone());
@@ -277,6 +290,20 @@ fn assume_effect(cluster: &Cluster, seen: &mut Observed, effect: &Effect, now: T
         | Effect::Forget { .. }
         | Effect::Procedure { .. }
         | Effect::RunScript { .. } => {}
+    }
+}
+
+fn assume_key_copied(seen: &mut Observed, from: &MachineName, to: &MachineName) {
+    let key = seen.machines.get(from).and_then(|machine| machine.probe.as_ref()?.secrets_key.clone());
+    change_probe(seen, to, |probe| probe.secrets_key = key);
+}
+
+fn assume_encrypted(seen: &mut Observed, machines: &[MachineName]) {
+    for machine in machines {
+        change_probe(seen, machine, |probe| probe.secrets_key.get_or_insert_default().is_active = true);
+    }
+    if let Known::Known(api) = &mut seen.api {
+        api.are_secrets_encrypted = true;
     }
 }
 

@@ -13,6 +13,7 @@ mod control_plane;
 mod creation;
 mod datastore;
 mod destroy;
+mod encryption;
 mod forecast;
 mod former_etcd;
 mod heal;
@@ -207,7 +208,7 @@ pub const RECONCILERS: &[Reconciler] = &[
     },
     Reconciler {
         name: "datastore",
-        does: "defragments etcd, one member at a time",
+        does: "encrypts Secrets, and defragments etcd one member at a time",
         reads: &[Kind::ControlPlane],
         writes: Kind::Datastores,
         phase: Some(phase_name::KUBERNETES),

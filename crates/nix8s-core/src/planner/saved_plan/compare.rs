@@ -217,6 +217,8 @@ fn is_incidental(saved: &SavedCluster, step: &Step) -> bool {
         | Kind::CheckPower
         | Kind::ReturnToService
         | Kind::Replicate
+        | Kind::ShareSecretsKey
+        | Kind::EncryptSecrets
         | Kind::Procedure
         // The scripts are part of the configuration, and some hooks run only after a failure.
         | Kind::RunScript => true,

@@ -189,6 +189,8 @@ kinds! {
     InstallPlatform            "install-platform"   "install platform on"        Free    Keep      Finish  Other   [COZYSTACK]    []             []            [];
     ApplyObjects               "apply-objects"      "apply objects on"           Free    Keep      Finish  Other   [KUBERNETES]   []             []            [];
     Replicate                  "replicate"          "replicate on"               Free    Keep      Finish  Other   [KUBERNETES]   []             []            [];
+    ShareSecretsKey            "share-secrets-key"  "share the Secrets key on"   Free    Keep      Finish  Other   [KUBERNETES]   []             []            [];
+    EncryptSecrets             "encrypt-secrets"    "encrypt Secrets on"         Free    Keep      Abandon Other   [KUBERNETES]   []             []            [];
     DeleteObjects              "delete-objects"     "delete objects on"          Free    Interrupt Finish  Other   [KUBERNETES]   []             []            [];
     RunScript(machine)         "script"             "script"                     Script  Keep      Finish  Other   []             []             []            [];
     BackUp                     "back-up"            "back up on"                 Free    Keep      Abandon Other   []             []             []            [];

@@ -168,6 +168,8 @@ impl History {
             | Effect::ReleaseAddress { .. }
             | Effect::ReturnToService { .. }
             | Effect::Replicate { .. }
+            | Effect::ShareSecretsKey { .. }
+            | Effect::EncryptSecrets { .. }
             | Effect::Procedure { .. }
             | Effect::RunScript { .. } => {}
         }
@@ -349,6 +351,8 @@ impl History {
             | Effect::CheckPower { .. }
             | Effect::ReturnToService { .. }
             | Effect::Replicate { .. }
+            | Effect::ShareSecretsKey { .. }
+            | Effect::EncryptSecrets { .. }
             | Effect::Procedure { .. }
             | Effect::RunScript { .. } => {}
         }

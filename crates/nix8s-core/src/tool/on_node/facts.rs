@@ -21,6 +21,7 @@ use crate::state::observed::EtcdData;
 use crate::state::observed::EtcdMember;
 use crate::state::observed::Os;
 use crate::state::observed::Probe;
+use crate::state::observed::SecretsKey;
 use crate::state::observed::System;
 use crate::tool::UnexpectedOutput;
 use crate::tool::df;
@@ -82,7 +83,7 @@ pub fn parse_script_output(text: &str) -> Result<Probe, UnexpectedOutput> {
         sqlite: facts.has_section("sqlite"),
         serves_api: facts.lines("api").any(|status| status == "200"),
         data_lost: facts.has_section("data-lost"),
-        encrypts: facts.has_section("encrypts"),
+        secrets_key: facts.lines("secrets-key").find_map(parse_secrets_key),
         distribution_state: facts.has_section("distribution") || facts.has_section("datastore"),
         // An unreadable record may be the record of an unfinished procedure.
         procedure: (facts.section_text("procedure").map(|text| serde_json::from_str(&text)).transpose())
@@ -113,6 +114,11 @@ pub fn parse_script_output(text: &str) -> Result<Probe, UnexpectedOutput> {
         space: facts.lines("space").filter_map(df::parse_line).collect(),
         running,
     })
+}
+
+fn parse_secrets_key(line: &str) -> Option<SecretsKey> {
+    let (state, digest) = line.split_once(' ')?;
+    Some(SecretsKey { digest: digest.chars().take(16).collect(), is_active: state == "active" })
 }
 
 /// The number in `system-42-link`.

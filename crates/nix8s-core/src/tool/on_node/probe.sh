@@ -160,7 +160,18 @@ for d in $db/etcd/member $db/state.db "${etcd:-/var/lib/etcd}/member" /var/lib/k
     break
   fi
 done
-[ ! -e "$root${db%/db}/cred/encryption-config.json" ] || section encrypts
+for f in "$root${db%/db}/cred/encryption-config.json" "$root/var/lib/nix8s/encryption/config.json"; do
+  [ -r "$f" ] || continue
+  keys=$(tr -d ' \n' <"$f") state=active
+  case $f$keys in
+    *'"providers":[{"identity"'*) state=staged ;;
+    "$root"/var/lib/rancher/*) ;;
+    # An earlier cluster may have left its key behind.
+    *) grep -qs "=${f#"$root"}" "$manifests/kube-apiserver.yaml" || continue ;;
+  esac
+  section secrets-key
+  printf ' %s %s\n' $state "$(tr -d ' \n' <"$f" | grep -o '"secret":"[^"]*"' | sort | sha256sum)"
+done
 # k3s renames the file after it has migrated the data to etcd.
 [ ! -e "$root$db/state.db" ] || [ -e "$root$db/etcd/member" ] || [ -e "$root/var/lib/etcd/member" ] || section sqlite
 # server/ may exist only as a mount point, and `kubeadm reset` leaves its directories empty.

@@ -152,6 +152,14 @@ pub enum NodeRequest {
     KubeadmRenew,
     /// Creates the key that encrypts Secrets
     KubeadmEncryptionKey,
+    /// Switches the encryption of Secrets on, in stages
+    SecretsKey {
+        /// What to do with the key
+        action: KeyAction,
+        /// The distribution that runs on this machine
+        #[arg(value_parser = parse_distribution)]
+        distribution: Distribution,
+    },
     /// Writes the CA certificate and key for `kubeadm init`, from stdin
     KubeadmOwnAuthority,
     /// Changes the certificate authorities of a kubeadm cluster
@@ -202,6 +210,23 @@ pub enum KubeadmAuthorities {
     Take,
     /// Adds certificate chains to the files that kubeadm has written
     Complete,
+}
+
+/// What a control plane is to do with its key for Secrets.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
+pub enum KeyAction {
+    /// Stage a key, unless the machine has one.
+    Stage,
+    /// Print the key file, or nothing if there is none.
+    Print,
+    /// Install the key file on stdin.
+    Install,
+    /// Fail unless the API server reads with the key.
+    Check,
+    /// Make the API server write with the key.
+    Activate,
+    /// Wait until the API server writes with the key.
+    Await,
 }
 
 /// What a machine's k0s is to do.

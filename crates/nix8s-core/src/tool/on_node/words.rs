@@ -89,6 +89,13 @@ impl NodeRequest {
             Self::K0s { turn } => {
                 words!["k0s", turn.to_possible_value().expect("no value is skipped").get_name()]
             }
+            Self::SecretsKey { action, distribution } => {
+                words![
+                    "secrets-key",
+                    action.to_possible_value().expect("no value is skipped").get_name(),
+                    distribution
+                ]
+            }
             Self::K0sAuthorities { take } => words!["k0s-authorities"; "--take" if take],
             Self::K3sAuthorities { alone } => words!["k3s-authorities"; "--alone" if alone],
             Self::Etcdctl { arguments } => [words!["etcdctl"], arguments.clone()].concat(),
@@ -142,7 +149,7 @@ mod tests {
         clean k3s --destroy; clean k3s --leftovers; clean --keep-data kubeadm; restore k3s cp1; go-on-alone k3s cp1; encryption-keys; \
         encryption-keys --check; kubeadm init --config a; kubeadm --of /nix/store/a upgrade node; kubeadm-authorities next --alone; \
         kubeadm-authorities take; kubeadm-authorities complete; k0s begin; k0s log-in-again; k0s-authorities --take; k3s-authorities --alone; \
-        release-address 10.0.0.5; etcdctl --write-out=json member list";
+        secrets-key stage k3s; release-address 10.0.0.5; etcdctl --write-out=json member list";
 
     #[test]
     fn every_request_keeps_its_words() {

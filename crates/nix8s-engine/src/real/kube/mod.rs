@@ -12,6 +12,7 @@ mod node;
 mod objects;
 mod owner;
 mod pod;
+mod secrets;
 #[cfg(test)]
 mod tests;
 mod vitals;
@@ -168,8 +169,9 @@ impl Kube for Api {
         } else {
             (None, None)
         };
-        let watched = watched::read_entries(&self.client().await?).await?;
-        Ok(ObservedApi { nodes, kubeadm, endpoint, watched, ..ObservedApi::default() })
+        let watched::Record { watched, are_secrets_encrypted } =
+            watched::read_record(&self.client().await?).await?;
+        Ok(ObservedApi { nodes, kubeadm, endpoint, watched, are_secrets_encrypted, ..ObservedApi::default() })
     }
 
     async fn read_vitals(&self, server: Option<&str>) -> Result<ApiVitals, KubeError> {
@@ -214,6 +216,10 @@ impl Kube for Api {
 
     async fn read_workloads(&self, namespace: Option<&str>) -> Result<ObservedWorkloads, KubeError> {
         workloads::read_workloads(&self.client().await?, namespace).await
+    }
+
+    async fn rewrite_secrets(&self) -> Result<(), KubeError> {
+        secrets::rewrite_all(&self.client().await?).await
     }
 
     async fn set_watched(&self, node: &MachineName, ready: Option<&ReadyPods>) -> Result<(), KubeError> {

@@ -63,7 +63,7 @@ pub(super) async fn read_workloads(
     visit_all(client, &running.collect::<Vec<_>>().join(","), |pod| tally.add_pod(pod)).await?;
     let mut seen = tally.finish();
     if namespace.is_none() {
-        let watched = watched::read_entries(client).await?.into_values().flat_map(BTreeMap::into_keys);
+        let watched = watched::read_record(client).await?.watched.into_values().flat_map(BTreeMap::into_keys);
         let added = owner::add_workloads_without_pods(client, watched.collect(), &mut seen).await;
         added.map_err(|why| failure::classify_error("the owner of a workload", &why))?;
     }

@@ -15,7 +15,7 @@ pub fn list_failed_checks(lab: &Lab, distribution: Distribution) -> Vec<&'static
     let passes_on_host =
         |script: &str| cp1.sh(&format!("if ({script}) >/dev/null 2>&1; then echo yes; fi")) == "yes";
     let connects = |port: u16| passes(&format!("timeout 2 bash -c '</dev/tcp/{address}/{port}'"));
-    let kubelet = eventually(lab, "kubectl get --raw /api/v1/nodes/prod-w1/proxy/configz");
+    let kubelet = eventually(lab, "kubectl get --raw /api/v1/nodes/prod-cp1/proxy/configz");
     let kubelet = &serde_json::from_str::<serde_json::Value>(&kubelet).unwrap()["kubeletconfig"];
     sh(lab, "kubectl create secret generic plain --from-literal=password=correct-horse-battery");
     let privileged = "kubectl run root --image=docker.io/lab/web:1 --privileged --dry-run=server";

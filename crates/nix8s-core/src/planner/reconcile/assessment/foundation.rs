@@ -5,7 +5,6 @@ use std::net::SocketAddr;
 
 use crate::model::API_PORT;
 use crate::model::Cluster;
-use crate::model::Distribution;
 use crate::model::MachineName;
 use crate::model::NETWORK_CHARTS;
 use crate::objects::ApplyMethod;
@@ -42,24 +41,18 @@ fn find_changed_fixed_setting(cluster: &Cluster, seen: &Observed) -> Option<Reas
     Some(Reason::FoundationDiffers { cluster: cluster.name.to_string(), key, wanted, is })
 }
 
-/// If encryption of Secrets is enabled on one k3s server after the other, each generates its own key, and
-/// servers without the setting cannot read what the others write. A single server can start encrypting at any
-/// time, and still reads older data.
+/// An API server without `secrets.encryptionAtRest` could not read the Secrets that are encrypted already.
 fn find_changed_encryption(cluster: &Cluster, seen: &Observed) -> Option<Reason> {
-    if cluster.distribution != Distribution::K3s {
-        return None;
-    }
-    let api = seen.api.as_option()?;
-    let servers =
-        cluster.machines.keys().filter(|name| api.nodes.get(*name).is_some_and(|n| n.control_plane));
-    let probes = servers.filter_map(|name| seen.machines.get(name)?.probe.as_ref());
-    let encrypts: Vec<bool> = probes.filter(|probe| probe.datastore).map(|probe| probe.encrypts).collect();
-    let wanted = cluster.secrets.encryption_at_rest;
-    let begins = wanted && encrypts.len() == 1 && api.nodes.values().filter(|n| n.control_plane).count() == 1;
-    if begins || encrypts.iter().all(|encrypts| *encrypts == wanted) {
-        return None;
-    }
-    Some(Reason::EncryptionDiffers { cluster: cluster.name.to_string(), wanted, is: !wanted })
+    let mut members = seen.machines.iter().filter(|(name, machine)| {
+        let key =
+            machine.probe.as_ref().filter(|probe| probe.datastore).and_then(|it| it.secrets_key.as_ref());
+        key.is_some_and(|key| key.is_active) && is_member(cluster, seen, name)
+    });
+    (!cluster.secrets.encryption_at_rest && members.next().is_some()).then(|| Reason::EncryptionDiffers {
+        cluster: cluster.name.to_string(),
+        wanted: false,
+        is: true,
+    })
 }
 
 /// The API's address is in certificates and in the kubeconfig of every kubelet. kubeadm cannot change it:

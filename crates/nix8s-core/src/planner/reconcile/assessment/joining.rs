@@ -126,6 +126,7 @@ pub fn find_next_join<'c, 'a>(cx: &'c Machines<'a>) -> Option<(&'c MachineView<'
             && !v.has_wanted_system_failed()
             && check_version_too_new(cx, v).is_none()
             && check_version_too_old(cx, v).is_none()
+            && super::encryption::await_join_target(cx, v).is_none()
             && find_blocker(cx, Some(v.name), EffectKind::Join).is_none()
     })?;
     let via = cx.find_join_target(joining.name)?;

@@ -7,6 +7,7 @@ pub mod change;
 pub mod context;
 pub mod disk;
 pub mod disruption;
+pub mod encryption;
 pub mod facts;
 pub mod failure;
 pub mod foundation;

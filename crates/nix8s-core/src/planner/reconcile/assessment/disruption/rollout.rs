@@ -15,6 +15,7 @@ use crate::planner::plan::Fault;
 use crate::planner::plan::Reason;
 use crate::planner::plan::TruncatedNames;
 use crate::planner::plan::rule::Rule;
+use crate::planner::reconcile::assessment::encryption;
 use crate::planner::reconcile::assessment::failure::find_blocker;
 use crate::planner::reconcile::assessment::upkeep::has_failed_units;
 use crate::state::effect::Cause;
@@ -131,7 +132,7 @@ pub(super) fn check_wanted_system(
     if let Some(why) = Rule::FailedSystems.refuses(c.view.health_check_error()) {
         return Some(Reason::FailedBefore { name, why: why.to_owned() });
     }
-    halted.cloned()
+    halted.cloned().or_else(|| encryption::await_key(cx, c.view))
 }
 
 /// A control plane restarts its units after the workers, so that a wrong secret fails on a worker first.
