@@ -67,7 +67,7 @@ test-operator: needs-lab ## the operator in pods of a real cluster keeps another
 
 test-features: needs-lab ## long tests of single features on real clusters, such as backups, and benchmarks (as root)
 	$(CARGO) run --locked --quiet --bin nix8s-lab -- --make all
-	$(CARGO) test --workspace --locked --test boot --test operator --test clusters --test evictions -- --test-threads=2 --ignored \
+	$(CARGO) test --workspace --locked --test boot --test operator --test clusters --test evictions --test many_pods -- --test-threads=2 --ignored \
 	  $(addprefix --skip=,$(SCENARIOS) $(ALONE) conformance:: pod:: in_the_lab)
 	$(CARGO) test --workspace --locked --test clusters -- --test-threads=1 --ignored $(ALONE)
 
