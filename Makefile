@@ -94,7 +94,7 @@ lint: needs ## formatting, clippy, tidy; shellcheck, actionlint, nixfmt, deadnix
 	$(CARGO) xtask tidy
 	@if command -v shellcheck >/dev/null; then set -x; \
 	  shellcheck scripts/*.sh .ci/run .ci/setup crates/nix8s-core/src/tool/on_node/*.sh crates/nix8s-lab/src/*/*.sh crates/nix8s-lab/go/*.sh crates/nix8s-lab/go/*/*.sh \
-	    crates/nix8s/tests/clusters/site/*.sh crates/nix8s/tests/guide/*.sh nix/access/*.sh nix/disko/*.sh nix/distributions/kubeadm/*.sh; \
+	    crates/nix8s/tests/clusters/site/*.sh crates/nix8s/tests/guide/*.sh nix/access/*.sh nix/disko/*.sh nix/nixos/cards.sh nix/distributions/kubeadm/*.sh; \
 	else echo "SKIPPED shellcheck: it is not installed (Debian: apt-get install shellcheck)"; fi
 	@if command -v nixfmt >/dev/null && command -v deadnix >/dev/null; then set -x; \
 	  find nix flake.nix -name '*.nix' -exec nixfmt --check {} + && deadnix --fail nix flake.nix; \

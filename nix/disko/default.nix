@@ -28,6 +28,7 @@
 
     ./before.nix
     ./checks.nix
+    ./data.nix
     ./encryption.nix
     ./etcd.nix
     ./loader.nix

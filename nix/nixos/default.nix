@@ -4,6 +4,7 @@
     ../options/nixos.nix
     ./base.nix
     ./boot.nix
+    ./cards.nix
     ./drivers.nix
     ./firewall.nix
     ./interfaces.nix

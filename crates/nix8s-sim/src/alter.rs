@@ -4,8 +4,10 @@
 
 use std::collections::BTreeMap;
 
+use nix8s_core::model::MacAddr;
 use nix8s_core::model::MachineName;
 use nix8s_core::state::observed::CORDON_ANNOTATION;
+use nix8s_core::state::observed::may_move;
 
 use crate::world::Ms;
 use crate::world::World;
@@ -193,9 +195,36 @@ pub fn boot_rescue_system(world: &mut World, name: &MachineName) {
 
 /// Lets the first two disks of a machine come up under each other's names. Their by-id paths stay.
 pub fn swap_disk_names(world: &mut World, name: &MachineName) {
-    if let Some([first, second, ..]) = world.host_mut(name).map(|host| &mut host.disks[..]) {
+    if let Some([first, second, ..]) = world.host_mut(name).map(|host| &mut host.disks[..])
+        && may_move(&first.paths[0])
+        && may_move(&second.paths[0])
+    {
         std::mem::swap(&mut first.paths[0], &mut second.paths[0]);
     }
+}
+
+/// Connects a blank disk at each configured path of a data disk that has no disk. Returns whether there was such a path.
+pub fn add_data_disks(world: &mut World, name: &MachineName) -> bool {
+    let complete =
+        world.fleet.machines.get(name).map(|machine| crate::make::create_host(world.seed, machine));
+    let Some((host, complete)) = world.host_mut(name).zip(complete) else { return false };
+    let new: Vec<_> = complete
+        .disks
+        .into_iter()
+        .filter(|disk| disk.data && host.disk_mut(&disk.paths[0]).is_none())
+        .collect();
+    host.disks.extend_from_slice(&new);
+    !new.is_empty()
+}
+
+/// Gives a machine another UUID and another network card. Its disks stay.
+pub fn replace_mainboard(world: &mut World, name: &MachineName) {
+    if let Some(host) = world.host_mut(name) {
+        let [a, b, c, d, ..] = crate::random::hash_text(&host.uuid).to_be_bytes();
+        (host.uuid, host.macs) =
+            (format!("board-{}", host.uuid), vec![MacAddr::new([0x52, 0x54, a, b, c, d])]);
+    }
+    world.reboot(name);
 }
 
 /// Crashes the etcd of a control plane, whose Node stays Ready.

@@ -46,6 +46,19 @@ let
   };
 in
 lib.concatMapAttrs (profile: plain: {
+  "kept/Kubernetes waits for a data disk, and starts without it: ${profile}" =
+    let
+      config = data { inherit profile encryption; };
+      inherit (config.systemd.services) k3s nix8s-data-disks;
+    in
+    first [
+      (t.contains (toString nix8s-data-disks.after) "var-lib-nix8s\\x2ddata")
+      (t.contains (toString nix8s-data-disks.before) "k3s.service")
+      (t.lacks (toString k3s.unitConfig.RequiresMountsFor or "") "nix8s-data")
+      (t.equal ((toString config.environment.etc."nix8s/add-data-disk".source or "") == "") (
+        profile == "zfs"
+      ))
+    ];
   "kept/a data disk holds what it is to hold, or nothing: ${profile}" =
     let
       create = (data { inherit profile; }).disko.devices.disk.data0._create;

@@ -13,6 +13,8 @@ const ROWS: &[(&str, &[&str])] = &[
         &[
             "builder",
             "bundled",
+            "data_disks",
+            "encryption",
             "forecast",
             "former_etcd",
             "heal",

@@ -108,7 +108,7 @@ fn script_of(state: &mut State, booting: &BootRequest<'_>) -> (String, News) {
 }
 
 fn provisioned() -> Option<Provisioned> {
-    Some(Provisioned { installation: "a".to_owned(), uuid: None, at: at(0) })
+    Some(Provisioned { installation: "a".to_owned(), uuid: None, disks: Vec::new(), at: at(0) })
 }
 
 #[test]

@@ -2,6 +2,7 @@
 
 mod about;
 mod cause;
+mod failure_class;
 mod kind;
 mod patch;
 mod stage;
@@ -14,6 +15,7 @@ use std::time::Duration;
 pub(crate) use about::StepKey;
 pub use cause::Cause;
 pub use cause::ResolvedBy;
+pub use failure_class::FailureClass;
 pub use kind::EffectKind;
 pub use kind::Group;
 pub use kind::KindRow;
@@ -409,6 +411,15 @@ pub enum Effect {
         /// The machine whose member is defragmented.
         machine: MachineName,
     },
+    /// Partitions and formats blank disks of a running machine, and no other disk.
+    FormatDataDisks {
+        /// The machine with the disks.
+        machine: MachineName,
+        /// The system that will mount the disks, and has the program that formats them.
+        system: StorePath,
+        /// The disks.
+        disks: Vec<crate::model::hardware::NewDataDisk>,
+    },
     /// Reboots a machine, and waits until the machine answers again.
     Reboot {
         /// The machine to reboot.
@@ -482,14 +493,4 @@ pub enum Effect {
         /// Whether the steps after it continue if it fails.
         on_failure: OnFailure,
     },
-}
-
-/// Whether a retry can help.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[serde(rename_all = "lowercase")]
-pub enum FailureClass {
-    /// It may succeed next time: retried after a delay.
-    Transient,
-    /// It will fail until the user changes something: not retried before `node retry`.
-    Permanent,
 }

@@ -14,6 +14,7 @@ use crate::model::EraseScope;
 use crate::model::MachineName;
 use crate::model::Role;
 use crate::model::StorePath;
+use crate::model::hardware::RecordedDisk;
 use crate::state::effect::Cause;
 use crate::state::effect::Effect;
 use crate::state::effect::FailureClass;
@@ -154,6 +155,17 @@ pub enum What {
     TakenBack {
         /// The control plane.
         machine: MachineName,
+    },
+    /// The hardware of an installed machine was observed for the first time, or the user has accepted a change.
+    HardwareRecorded {
+        /// The machine.
+        machine: MachineName,
+        /// The installation that runs on this hardware.
+        installation: String,
+        /// The DMI product UUID.
+        uuid: String,
+        /// The disks that nix8s has laid out.
+        disks: Vec<RecordedDisk>,
     },
     /// `node undelete` was run, or a member that had been removed is no longer in the configuration.
     Undeleted {

@@ -197,8 +197,12 @@ impl History {
                 self.record_installation(machine, installation, at);
                 self.record_reinstallation(machine, installation, &event.run);
                 let history = self.machine_mut(machine);
-                history.provisioned =
-                    Some(Provisioned { installation: installation.clone(), uuid: Some(uuid.clone()), at });
+                history.provisioned = Some(Provisioned {
+                    installation: installation.clone(),
+                    uuid: Some(uuid.clone()),
+                    disks: Vec::new(),
+                    at,
+                });
                 // The machine is installed, so earlier failures no longer matter.
                 history.failures.remove(&EffectKind::Install);
             }
@@ -241,6 +245,12 @@ impl History {
                 history.replace = *replace;
             }
             What::LeftBehind { machine } => self.machine_mut(machine).left_behind = true,
+            What::HardwareRecorded { machine, installation, uuid, disks } => {
+                let known = self.machines.get_mut(machine).and_then(|it| it.provisioned.as_mut());
+                if let Some(known) = known.filter(|known| known.installation == *installation) {
+                    (known.uuid, known.disks) = (Some(uuid.clone()), disks.clone());
+                }
+            }
             What::TakenBack { machine } => self.machine_mut(machine).left_behind = false,
             What::Undeleted { machine } => {
                 let history = self.machine_mut(machine);
@@ -305,7 +315,7 @@ impl History {
         let history = self.machine_mut(name);
         history.installs = history.installs.max(1);
         let installation = format!("migrated-{name}");
-        history.provisioned.get_or_insert(Provisioned { installation, uuid: None, at });
+        history.provisioned.get_or_insert(Provisioned { installation, uuid: None, disks: Vec::new(), at });
         history.delete |= migrated.delete;
         if let (None, Some(role)) = (&history.joined, migrated.joined) {
             history.joined = Some(Joined { role, uid: None, at });
@@ -366,8 +376,12 @@ impl History {
         hardware: Option<&Hardware>,
         at: Timestamp,
     ) {
-        self.machine_mut(name).provisioned =
-            Some(Provisioned { installation: id.to_owned(), uuid: hardware.map(|h| h.uuid.clone()), at });
+        self.machine_mut(name).provisioned = Some(Provisioned {
+            installation: id.to_owned(),
+            uuid: hardware.map(|h| h.uuid.clone()),
+            disks: Vec::new(),
+            at,
+        });
     }
 
     /// Machines that nix8s joined to the cluster and that have not left.

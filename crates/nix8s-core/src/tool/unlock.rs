@@ -11,6 +11,7 @@ use crate::model::Machine;
 use crate::model::Ssh;
 use crate::model::StorePath;
 use crate::model::Unlock;
+use crate::model::hardware::NewDataDisk;
 use crate::model::setting::file::normalise_passphrase;
 use crate::secret::delivery::File;
 use crate::secret::delivery::INITRD_KEY;
@@ -64,6 +65,25 @@ pub fn enrol_disks(
     let mut files = keys.clone();
     files.retain(|name, _| name == RECOVERY_KEY || name == PASSPHRASE);
     Command { files, ..Command::on_machine(machine, argv, Duration::from_secs(600)) }
+}
+
+/// Runs `nix/disko/add.sh` of a system. `keys` are the files that may open the machine's encrypted disks.
+pub fn format_data_disk(
+    machine: &Machine,
+    system: &StorePath,
+    new: &NewDataDisk,
+    keys: &UnlockKeys,
+) -> Command {
+    let mut files = keys.clone();
+    files.retain(|name, _| name == RECOVERY_KEY || name == PASSPHRASE);
+    let NewDataDisk { number, path, table, disk } = new;
+    let script = format!("{system}/etc/nix8s/add-data-disk");
+    let argv =
+        [script, path.clone(), number.to_string(), table.clone(), disk.size.to_string(), disk.serial.clone()];
+    let argv: Vec<String> =
+        argv.into_iter().chain(files.keys().map(|name| format!("{FILES}/{name}"))).collect();
+    // Discarding all blocks of a large SSD takes minutes.
+    Command { files, ..Command::on_machine(machine, argv, Duration::from_secs(1800)) }
 }
 
 /// Asks the initrd whether a disk waits for its key. No key is sent.

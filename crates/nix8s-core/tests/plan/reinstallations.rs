@@ -109,7 +109,7 @@ fn a_worker_that_is_not_updated_does_not_break_the_order_of_a_rollout() {
     world.copy_all();
     world.machine("w1").mac = Some("02:00:00:00:00:99".parse().unwrap());
     assert!(list_kinds(&world).contains(&EffectKind::Switch));
-    assert!(list_reasons(&world).iter().any(|reason| matches!(reason, Reason::IsAnother { .. })));
+    assert!(list_reasons(&world).iter().any(|reason| matches!(reason, Reason::HasOtherCard { .. })));
 }
 
 #[test]

@@ -167,7 +167,7 @@ fn row_9_another_system_needs_approval() {
 fn row_10_a_machine_with_another_identity_is_not_erased_even_with_approval() {
     let mut world = ready(K3s, &["cp1", "w1"]);
     world.probe("w1").hardware.uuid = "uuid-other".to_owned();
-    assert_snapshot!(about_w1(&world), @"- NotOurMachine: w1 is not the machine that was installed: its UUID is uuid-other, but w1 had uuid-w1. If it was replaced: `nix8s node replace w1`");
+    assert_snapshot!(about_w1(&world), @"- NotOurMachine: w1 has its disk and its host key, but the hardware UUID uuid-other instead of uuid-w1. If the mainboard was replaced or the disk was moved, run `nix8s node accept w1`. If this is a clone, switch it off");
     // Not even if it is named: the approval is for the machine that was installed.
     world.approval.erase.insert(name("w1"), EraseScope::All);
     assert!(about_w1(&world).starts_with("- NotOurMachine"));

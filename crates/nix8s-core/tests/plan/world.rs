@@ -116,7 +116,8 @@ pub fn ready(distribution: Distribution, names: &[&str]) -> World {
         let system = world.seen.wanted.as_option().unwrap()[&name(n)].clone();
         let history = world.seen.history.machine_mut(&name(n));
         let (installation, uuid) = (format!("id-{n}"), Some(format!("uuid-{n}")));
-        history.provisioned = Some(Provisioned { installation: installation.clone(), uuid, at: now() });
+        history.provisioned =
+            Some(Provisioned { installation: installation.clone(), uuid, disks: Vec::new(), at: now() });
         let role = if control_plane { Role::ControlPlane } else { Role::Worker };
         history.joined = Some(Joined { role, uid: Some(format!("uid-{n}")), at: now() });
         history.good = Some(system.path.clone());

@@ -14,6 +14,7 @@ use nix8s_core::model::Sudo;
 use nix8s_core::model::Version;
 use nix8s_core::model::hardware::Hardware;
 use nix8s_core::model::hardware::Needs;
+use nix8s_core::model::hardware::NewDataDisk;
 use nix8s_core::planner::fit::find_misfits;
 use nix8s_core::planner::plan::MisfitList;
 use nix8s_core::secret::Secret;
@@ -28,8 +29,10 @@ use nix8s_core::tool::nixos_anywhere;
 use nix8s_core::tool::on_node;
 use nix8s_core::tool::on_node::report::PublicKey;
 use nix8s_core::tool::secrets;
+use nix8s_core::tool::unlock::PASSPHRASE;
 use nix8s_core::tool::unlock::RECOVERY_KEY;
 use nix8s_core::tool::unlock::find_typed_passphrase;
+use nix8s_core::tool::unlock::format_data_disk;
 
 use super::StepResult;
 use super::access::find_machine;
@@ -84,10 +87,7 @@ pub async fn install_machine(world: &World, name: &MachineName, install: Install
         Some([disko, path]) => nixos_anywhere::System::Here { disko, path },
         None => nixos_anywhere::System::There(&world.flake),
     };
-    let mut keys = match machine.unlock_method().is_some() || machine.disk_key.is_some() {
-        true => initrd::load_keys(world, machine).await.map_err(transient)?,
-        false => BTreeMap::new(),
-    };
+    let mut keys = load_disk_keys(world, machine).await?;
     let passphrase = find_typed_passphrase(machine, &keys).map_err(|problem| {
         let failure = permanent(format!(
             "nothing was erased, because the file in install.encryption.keyFile {problem}"
@@ -287,6 +287,36 @@ async fn confirm_identity(
 fn list_erased_disks(world: &World, machine: &Machine, scope: EraseScope) -> Vec<String> {
     let lays_out = machine.install && world.cluster.anywhere.has_phase(InstallPhase::Disko);
     machine.disks.list_erased(scope).filter(|_| lays_out).map(str::to_owned).collect()
+}
+
+/// Formats blank disks. The machine checks each disk again.
+pub async fn format_data_disks(
+    world: &World,
+    name: &MachineName,
+    system: &StorePath,
+    disks: &[NewDataDisk],
+) -> StepResult {
+    let machine = find_machine(world, name)?;
+    let mut keys = load_disk_keys(world, machine).await?;
+    keys.extend(
+        find_typed_passphrase(machine, &keys).unwrap_or_default().map(|typed| (PASSPHRASE.to_owned(), typed)),
+    );
+    for new in disks {
+        run_checked(
+            world,
+            &format!("formatting {}", new.path),
+            &format_data_disk(machine, system, new, &keys),
+        )
+        .await?;
+    }
+    Ok(None)
+}
+
+async fn load_disk_keys(world: &World, machine: &Machine) -> Result<BTreeMap<String, File>, Failure> {
+    match machine.unlock_method().is_some() || machine.disk_key.is_some() {
+        true => initrd::load_keys(world, machine).await.map_err(transient),
+        false => Ok(BTreeMap::new()),
+    }
 }
 
 /// Gives a machine that already runs NixOS its secrets and its identity mark.

@@ -414,6 +414,9 @@ async fn run_effect(world: &World, effect: &Effect, hold: &mut ObstacleReporter)
             power::power_on(world, machine, uuid.as_deref(), *netboot).await
         }
         Effect::PowerCycle { machine, uuid, .. } => power::cycle_power(world, machine, uuid.as_deref()).await,
+        Effect::FormatDataDisks { machine, system, disks } => {
+            install::format_data_disks(world, machine, system, disks).await
+        }
         Effect::EnrolDisks { machine, system, finish } => {
             unlock::enrol_disks(world, machine, system, *finish).await
         }

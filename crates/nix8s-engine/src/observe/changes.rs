@@ -33,6 +33,9 @@ pub fn detect_changes(world: &World, seen: &Observed) -> Vec<What> {
     for (name, machine) in &seen.machines {
         let history = seen.history.machines.get(name).unwrap_or(&unknown);
         let marked = recognise_installation(world, name, machine, history, &mut changes);
+        changes.extend(
+            machine.probe.as_ref().filter(|_| marked).and_then(|probe| record_disks(name, probe, history)),
+        );
         let node = seen.api.as_option().and_then(|api| api.nodes.get(name));
         if history.left_behind && !may_have_former_etcd(name, machine, seen) {
             changes.push(What::TakenBack { machine: name.clone() });
@@ -121,6 +124,19 @@ fn recognise_installation(
         changes.push(What::Recognised { machine: name.clone(), installation, uuid });
     }
     true
+}
+
+fn record_disks(name: &MachineName, probe: &Probe, history: &MachineHistory) -> Option<What> {
+    let installation = &probe.mark.as_ref().filter(|_| probe.os.nixos_release().is_some())?.installation;
+    let known = history.provisioned.as_ref().filter(|known| known.installation == *installation);
+    let before = known.map_or(&[][..], |known| &known.disks);
+    let disks = probe.complete_record(before);
+    (disks != before).then(|| What::HardwareRecorded {
+        machine: name.clone(),
+        installation: installation.clone(),
+        uuid: probe.hardware.uuid.clone(),
+        disks,
+    })
 }
 
 fn detect_join(

@@ -86,6 +86,7 @@ fn is_user_request(what: &What) -> bool {
             | What::Reinstall { .. }
             | What::Renew { .. }
             | What::Reboot { .. }
+            | What::HardwareRecorded { .. }
     )
 }
 

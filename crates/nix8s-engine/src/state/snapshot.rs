@@ -18,7 +18,7 @@ use crate::port::StoreLocation;
 
 /// The version of the snapshot's content. It is raised whenever [`History`] changes, or the way in which events
 /// change it: older snapshots are then ignored and created again.
-const VERSION: u32 = 8;
+const VERSION: u32 = 9;
 
 /// A snapshot is renewed after this many further events: reading them takes a few milliseconds.
 const EVENTS_AFTER_MAX: u64 = 1000;
@@ -122,7 +122,7 @@ mod tests {
     fn a_change_of_the_history_needs_another_version() {
         let events: Vec<Event> = SAMPLE.lines().map(|line| serde_json::from_str(line).unwrap()).collect();
         let history = serde_json::to_vec(&History::from_events(&events)).unwrap();
-        let known = (8, "b88ccce22b9f5cb2");
+        let known = (9, "b88ccce22b9f5cb2");
         assert_eq!(
             (VERSION, digest::short_sha256(&history).as_str()),
             known,

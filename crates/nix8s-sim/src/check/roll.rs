@@ -248,6 +248,10 @@ impl World {
             && node.ready
             && node.cordon() != Cordon::Foreign
             && machine.is_some_and(|m| !m.skip && m.mac.is_none_or(|mac| host.macs.contains(&mac)))
+            // Changed hardware may have to be accepted or named first.
+            && !host.uuid.starts_with("board-")
+            && host.disks.iter().all(|disk| !disk.data || disk.content != crate::world::host::Content::Empty)
+            && machine.is_some_and(|m| m.disks.data.len() == host.disks.iter().filter(|disk| disk.data).count())
             && !self.is_leaving(name)
             && host.failed.is_empty()
             && host.held.as_ref() != Some(&wanted.system.path)

@@ -8,6 +8,7 @@ use nix8s_core::model::MachineName;
 use nix8s_core::model::StorePath;
 use nix8s_core::model::Transition;
 use nix8s_core::state::observed::IdentityMark;
+use nix8s_core::state::observed::list_roles;
 use nix8s_core::tool::Command;
 use nix8s_core::tool::FILES;
 use nix8s_core::tool::Output;
@@ -218,6 +219,9 @@ fn erase_disks(
             || (is_for_data && disk.content == Content::Empty)
         {
             (disk.content, disk.data) = (Content::Managed(installation.to_owned()), is_for_data);
+            disk.details.role = list_roles(&disks)
+                .find(|(path, _)| disk.paths.iter().any(|it| it == path))
+                .map(|(_, role)| role);
         }
     }
     host.installed = None;

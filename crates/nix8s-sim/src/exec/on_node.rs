@@ -9,7 +9,6 @@ use nix8s_core::model::StorePath;
 use nix8s_core::model::distribution;
 use nix8s_core::model::hardware::Disk;
 use nix8s_core::model::hardware::DiskContent;
-use nix8s_core::model::hardware::DiskDetails;
 use nix8s_core::model::hardware::Hardware;
 use nix8s_core::secret::Secret;
 use nix8s_core::secret::procedure::RECORD_FILE;
@@ -88,6 +87,13 @@ impl SimExec {
                 })
                 .await
             }
+            [script, path, number, table, ..] if script.ends_with("/add-data-disk") => {
+                let format = |w: &mut World, m: &MachineName| match number.parse() {
+                    Ok(number) if w.format_data_disk(m, path, number, table) => succeed_with(""),
+                    Ok(_) | Err(_) => fail_with(4, "nothing was formatted: there is no such disk"),
+                };
+                self.run_effect(&to, (3, 10), format).await
+            }
             ["journalctl", ..] => {
                 self.run_effect(&to, (0, 2), |_, m| {
                     succeed_with(format!("{m} systemd[1]: a simulated machine keeps no journal\n"))
@@ -121,15 +127,12 @@ impl SimExec {
     }
 }
 
-fn describe_hardware(host: &Host) -> Hardware {
+fn describe_hardware(world: &World, host: &Host) -> Hardware {
     let disk = |disk: &crate::world::host::SimDisk| Disk {
         paths: disk.paths.clone(),
         serial: disk.serial.clone(),
         size: disk.size,
-        details: DiskDetails {
-            has_data_partition: disk.data && matches!(disk.content, Content::Managed(_)),
-            ..disk.details.clone()
-        },
+        details: world.describe_disk(host, disk),
         content: match disk.content {
             Content::Empty => DiskContent::Empty,
             Content::Foreign(_) => DiskContent::Foreign,
@@ -181,13 +184,14 @@ fn build_probe(world: &World, host: &Host) -> Probe {
             Running::Installer => Os::Installer,
             Running::NixOs => Os::NixOs { release: host.running().map_or("26.05", release_of).to_owned() },
         },
-        hardware: describe_hardware(host),
+        hardware: describe_hardware(world, host),
         equipment: world.fleet.machines.get(name).map(|machine| Arc::new(host.equipment(machine))),
         mark: host.installed.as_ref().and_then(|i| i.mark.clone()),
         copied: if nixos { host.store.keys().cloned().collect() } else { Default::default() },
         boots: host.installed.as_ref().filter(|_| nixos).map(|i| i.default.clone()),
         boot_id: Some(host.boots.to_string()),
         disk_tokens: host.disk_marker.iter().filter(|_| nixos).cloned().collect(),
+        unmounted: Vec::new(),
         generation: None,
         needs_reboot: world.runs_previous_kernel(host),
         pending: host

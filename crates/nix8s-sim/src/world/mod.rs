@@ -3,6 +3,7 @@
 
 pub mod authority;
 pub mod backup;
+mod disks;
 pub mod due;
 mod encryption;
 pub mod equipment;

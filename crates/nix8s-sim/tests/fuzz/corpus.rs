@@ -149,6 +149,7 @@ fn probe(random: &mut Random, machine: &Machine, system: &System) -> Probe {
         needs_reboot: random.chance(100),
         pending: random.chance(100),
         unconfirmed: random.chance(100),
+        unmounted: Vec::new(),
         secrets_key: random.chance(100).then(Default::default),
         kubelet: random.chance(300),
         datastore: random.chance(300),

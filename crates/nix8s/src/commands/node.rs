@@ -1,5 +1,6 @@
 //! `nix8s node`: shows, adds, pauses, removes, replaces or reinstalls machines.
 
+mod accept;
 mod add;
 mod again;
 mod approve;
@@ -57,6 +58,7 @@ enum Verb {
     Undelete(change::UndeleteArgs),
     Drain(pause::DrainArgs),
     Undrain(pause::UndrainArgs),
+    Accept(accept::AcceptArgs),
     OutOfService(out_of_service::OutOfServiceArgs),
     Replace(change::ReplaceArgs),
     Rebuild(again::RebuildArgs),
@@ -93,6 +95,7 @@ pub fn run(cx: &Cx<'_>, args: &NodeArgs) -> Result<Exit, CliError> {
         Verb::Undelete(args) => change::undelete(cx, args),
         Verb::Drain(args) => pause::drain(cx, args),
         Verb::Undrain(args) => pause::undrain(cx, args),
+        Verb::Accept(args) => accept::run(cx, args),
         Verb::OutOfService(args) => out_of_service::run(cx, args),
         Verb::Replace(args) => change::replace(cx, args),
         Verb::Rebuild(args) => again::rebuild(cx, args),

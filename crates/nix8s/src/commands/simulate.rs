@@ -62,6 +62,15 @@ enum IncidentCommand {
     /// Replace the system disk of a machine with a blank disk, and boot an installer
     #[command(after_help = "Example:\n  nix8s simulate new-disk w1")]
     NewDisk(MachineArgument),
+    /// Let the first two disks of a machine come up under each other's names
+    #[command(after_help = "Example:\n  nix8s simulate swap-disks w1")]
+    SwapDisks(MachineArgument),
+    /// Connect the blank data disk that you have added to `install.disks.data`
+    #[command(after_help = "Example:\n  nix8s simulate add-disk w1")]
+    AddDisk(MachineArgument),
+    /// Replace the mainboard of a machine, which changes its UUID and its MAC address
+    #[command(after_help = "Example:\n  nix8s simulate new-mainboard w1")]
+    NewMainboard(MachineArgument),
     /// Simulate unexpected hardware on a machine, before or after its installation
     #[command(
         after_help = "Examples:\n  nix8s simulate hardware w1 bios secure-boot\n  nix8s simulate hardware w1     return to the default hardware"
@@ -140,6 +149,9 @@ pub fn run(cx: &Cx<'_>, args: &SimulateArgs) -> Result<Exit, CliError> {
         IncidentCommand::Reconnect(on) => (on, Incident::Reconnect),
         IncidentCommand::Replace(on) => (on, Incident::Replace),
         IncidentCommand::NewDisk(on) => (on, Incident::NewDisk),
+        IncidentCommand::SwapDisks(on) => (on, Incident::SwapDisks),
+        IncidentCommand::AddDisk(on) => (on, Incident::AddDisk),
+        IncidentCommand::NewMainboard(on) => (on, Incident::NewMainboard),
         IncidentCommand::OtherLinux(on) => (on, Incident::OtherLinux),
         IncidentCommand::BootInstaller(on) => (on, Incident::BootInstaller),
         IncidentCommand::Hardware { on, differences } => {

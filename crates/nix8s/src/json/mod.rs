@@ -64,7 +64,7 @@ documents! {
             "node rebuild --now"
         ],
         RequestOutput<'_>: [
-            "node delete", "node undelete", "node drain", "node undrain", "node out-of-service", "node replace",
+            "node delete", "node undelete", "node drain", "node undrain", "node out-of-service", "node accept", "node replace",
             "node rebuild", "node reinstall", "node retry", "certs renew", "reboot --later",
             "reboot --cancel", "node rebuild --now"
         ],

@@ -34,6 +34,12 @@ pub enum Incident {
     Replace,
     /// The machine gets a blank system disk.
     NewDisk,
+    /// The first two disks come up under each other's names.
+    SwapDisks,
+    /// The machine gets the blank data disks that its configuration names.
+    AddDisk,
+    /// The machine gets another UUID and another MAC address.
+    NewMainboard,
     /// The machine boots another Linux from its disk.
     OtherLinux,
     /// The machine boots an installer.
@@ -117,6 +123,22 @@ fn apply_incident(world: &mut World, incident: &Incident, name: &MachineName) ->
         Incident::NewDisk => {
             replace_hardware(world, name, alter::replace_system_disk);
             "has a new system disk, and runs an installer"
+        }
+        Incident::SwapDisks => {
+            let before = world.hosts.get(name).cloned();
+            alter::swap_disk_names(world, name);
+            match world.hosts.get(name) == before.as_ref() {
+                true => "is unchanged, because it does not have two disks with names such as /dev/sda",
+                false => "has found its disks in another order",
+            }
+        }
+        Incident::AddDisk => match alter::add_data_disks(world, name) {
+            true => "has a new, blank disk",
+            false => "is unchanged: add the disk to `install.disks.data` first",
+        },
+        Incident::NewMainboard => {
+            alter::replace_mainboard(world, name);
+            "has a new mainboard, and the same disks"
         }
         Incident::Hardware(quirks) => {
             alter::set_quirks(world, name, quirks.iter().copied());

@@ -49,6 +49,7 @@ pub fn find_machine(what: &What) -> Option<&MachineName> {
         | What::Undeleted { machine }
         | What::LeftBehind { machine }
         | What::TakenBack { machine }
+        | What::HardwareRecorded { machine, .. }
         | What::Retry { machine }
         | What::Rebuild { machine, .. }
         | What::Reboot { machine, .. }
@@ -102,6 +103,7 @@ fn describe_event(what: &What, paint: Paint) -> String {
         What::MarkedDelete { machine, lost: false, .. } => saw("request ", machine, "remove it"),
         What::MarkedDelete { machine, lost: true, .. } => saw("request ", machine, "remove the lost machine"),
         What::LeftBehind { machine } => saw("request ", machine, "go on without this control plane"),
+        What::HardwareRecorded { machine, .. } => saw("observed", machine, "its hardware is recorded"),
         What::TakenBack { machine } => saw("observed", machine, "it is no longer lost"),
         What::Undeleted { machine } => saw("request ", machine, "undo the removal"),
         What::Retry { machine } => saw("request ", machine, "retry the failed steps"),

@@ -267,6 +267,7 @@ impl Run {
                 self.add_mark(event, "requested: remove the lost machine", News::Good);
             }
             What::LeftBehind { .. } => self.add_mark(event, "declared lost", News::Bad),
+            What::HardwareRecorded { .. } => {}
             What::TakenBack { .. } => self.add_mark(event, "no longer lost", News::Good),
             What::Undeleted { .. } => self.add_mark(event, "requested: undo the removal", News::Good),
             What::Retry { .. } => self.add_mark(event, "requested: retry the failed steps", News::Good),

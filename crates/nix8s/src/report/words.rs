@@ -139,6 +139,9 @@ pub fn describe_effect(effect: &Effect) -> String {
         Effect::PowerOn { netboot: true, .. } => "switch on, and boot from the network once".to_owned(),
         Effect::PowerOn { netboot: false, .. } => "switch on".to_owned(),
         Effect::PowerCycle { .. } => "power-cycle through the BMC".to_owned(),
+        Effect::FormatDataDisks { disks, .. } => {
+            format!("format {}", nix8s_core::value::List::new(disks.iter().map(|new| &new.disk)))
+        }
         Effect::EnrolDisks { finish: false, .. } => "enrol and test the disk keys".to_owned(),
         Effect::EnrolDisks { finish: true, .. } => {
             "remove all other unlock methods from the disks".to_owned()

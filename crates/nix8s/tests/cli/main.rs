@@ -8,6 +8,7 @@ mod apply;
 mod backup;
 mod bmc;
 mod certs;
+mod changed_hardware;
 mod complete;
 mod debug_log;
 mod desk;

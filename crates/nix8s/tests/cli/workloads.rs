@@ -46,7 +46,7 @@ fn count_serving(project: &Project) -> usize {
     world(project, "prod", |w| w.pods.values().filter(|pod| w.is_serving(pod)).count())
 }
 
-fn list_wait_kinds(project: &Project) -> Vec<String> {
+pub fn list_wait_kinds(project: &Project) -> Vec<String> {
     let plan = run(project, "plan --simulate -o json").json();
     let waits = plan["plans"][0]["waits"].as_array().unwrap();
     waits.iter().map(|wait| wait["kind"].as_str().unwrap().to_owned()).collect()

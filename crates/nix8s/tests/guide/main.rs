@@ -7,6 +7,7 @@
 
 mod cluster;
 mod guide;
+mod hardware;
 mod rack;
 mod server;
 mod user;

@@ -44,9 +44,8 @@ fn wait_for_boot_from_disk(server: &mut Server) {
     assert!(drivers.contains("megaraid_sas"), "{drivers}");
 }
 
-/// Follows the guide from the USB stick on, as an ordinary user, and checks that Kubernetes runs as it would on NixOS.
-fn install_from_stick(lab: &Lab, user: &User<'_>, settings: &Value) -> Server {
-    user.become_ordinary();
+/// Builds the generic installer, and boots the server from it. Returns the fingerprint that the console shows.
+pub fn boot_from_stick(lab: &Lab, user: &User<'_>, settings: &Value) -> (Server, String) {
     // The lock file in that directory names the lab's nixpkgs.
     let built = user
         .run("(cd ~/project && echo {} > nix8s.yaml && nix8s iso build && realpath installer.iso/iso/*.iso)");
@@ -56,7 +55,13 @@ fn install_from_stick(lab: &Lab, user: &User<'_>, settings: &Value) -> Server {
         lab.start_server(Firmware::Uefi, LiveSystem::Image(built.lines().last().unwrap()), processors);
     server.wait_for_line(&format!("Address:   {ADDRESS}"));
     let fingerprint = server.wait_for_line("Host key:  ");
+    (server, fingerprint)
+}
 
+/// Follows the guide from the USB stick on, as an ordinary user, and checks that Kubernetes runs as it would on NixOS.
+fn install_from_stick(lab: &Lab, user: &User<'_>, settings: &Value) -> Server {
+    user.become_ordinary();
+    let (mut server, fingerprint) = boot_from_stick(lab, user, settings);
     assert_eq!(ready_nodes(&user.follow_guide(&[fingerprint], settings)), ["home-cp1"]);
     wait_for_boot_from_disk(&mut server);
     assert!(user.run("nix8s ssh home-cp1 -- bootctl status").contains("Product: systemd-boot"));

@@ -21,6 +21,8 @@ pub struct Config {
     pub window: bool,
     /// Whether w1 is configured with a network card that it does not have.
     pub other_card: bool,
+    /// Whether w2 is configured with a data disk.
+    pub data_disk: bool,
 }
 
 impl Config {
@@ -40,6 +42,7 @@ impl Config {
             ["version"] => self.version = "1.36".to_owned(),
             ["no-reboots"] => self.no_reboots = !self.no_reboots,
             ["window"] => self.window = true,
+            ["data-disk"] => self.data_disk ^= true,
             ["card"] => self.other_card = true,
             ["add-worker"] => _ = self.members.insert("w3".to_owned()),
             ["add-control-planes"] => self.members.extend(["cp4", "cp5"].map(str::to_owned)),
@@ -103,6 +106,9 @@ impl Config {
         let host = format!("{tens}{}", &name[name.len() - 1..]);
         let power = json!({ "method": "redfish", "address": format!("https://10.9.0.{host}"), "username": "a", "password": "${secret:bmc}" });
         let mut member = json!({ "node": "machine", "role": role, "ip": format!("10.1.0.{host}"), "skip": self.skipped.contains(name), "power": power });
+        if self.data_disk && name == "w2" {
+            member["install"] = json!({ "disks": { "data": ["/dev/disk/by-id/added"] } });
+        }
         if self.other_card && name == "w1" {
             member["network"] = json!({ "mac": "02:00:00:00:00:99" });
         }

@@ -7,6 +7,7 @@ use nix8s_core::model::MachineName;
 use nix8s_core::state::observed::Cordon;
 use nix8s_sim::world::SECOND;
 use nix8s_sim::world::World;
+use nix8s_sim::world::host::Content;
 use nix8s_sim::world::host::Host;
 use nix8s_sim::world::host::Running;
 use serde_json::Value;
@@ -112,13 +113,17 @@ impl Intent {
         let read_nonce = |host: &Host| host.switch.as_ref().map(|switch| switch.nonce.clone());
         for (name, before) in &change.before.hosts {
             let Some(after) = change.after.hosts.get(name) else { continue };
-            let is_erased = before.disks != after.disks;
             let is_named = change.line.contains("--erase")
                 || self.reinstalled.contains(&(name.clone(), change.site.elsewhere));
             require(
-                !is_erased || change.is_approved_apply(),
+                before.disks == after.disks || change.is_approved_apply(),
                 "a machine was installed without an approved apply",
             )?;
+            // Adding a blank data disk to the configuration is the request to format that disk.
+            let is_erased = before
+                .disks
+                .iter()
+                .any(|disk| !(after.disks.contains(disk) || (disk.data && disk.content == Content::Empty)));
             require(!is_erased || !before.lived || is_named, "a machine was erased without a request")?;
             if after.switch.is_some() && read_nonce(before) != read_nonce(after) {
                 let read_version =

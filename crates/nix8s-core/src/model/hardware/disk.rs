@@ -54,6 +54,50 @@ pub struct DiskDetails {
     /// Whether nix8s has laid the disk out as a data disk.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub has_data_partition: bool,
+    /// What nix8s has laid the disk out for.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub role: Option<DiskRole>,
+    /// The UUID of the partition table, if nix8s has laid the disk out. Unlike a serial number, every such disk has its own.
+    #[serde(skip_serializing_if = "String::is_empty")]
+    pub table: String,
+}
+
+/// What a disk is for, according to its partition labels.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "lowercase")]
+pub enum DiskRole {
+    /// The system disk, or either half of its mirror.
+    System,
+    /// The disk of etcd.
+    Etcd,
+    /// The data disk with this number.
+    Data(usize),
+    /// A new data disk whose formatting was interrupted.
+    Unfinished,
+}
+
+/// A disk that belongs to a machine.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
+pub struct RecordedDisk {
+    /// What the disk is for.
+    pub role: DiskRole,
+    /// The UUID of its partition table.
+    pub table: String,
+    /// Its serial number, which may be empty.
+    pub serial: String,
+}
+
+/// A blank disk that becomes a data disk.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct NewDataDisk {
+    /// Its position in `install.disks.data`, without a mirror of the system disk.
+    pub number: usize,
+    /// Its configured path.
+    pub path: String,
+    /// The UUID that its partition table gets.
+    pub table: String,
+    /// The disk as it was observed.
+    pub disk: Disk,
 }
 
 /// The type of a disk.
@@ -96,6 +140,26 @@ impl Disk {
     /// Whether this is one of the disk's paths.
     pub fn has_path(&self, path: &str) -> bool {
         self.paths.iter().any(|known| known == path)
+    }
+
+    /// Describes the disk for a user who has to choose among several.
+    pub fn describe_as_candidate(&self) -> String {
+        let content = match self.details.role {
+            Some(DiskRole::Data(number)) => format!("the partition nix8s-data{number}"),
+            Some(DiskRole::Etcd) => "the partition nix8s-etcd".to_owned(),
+            Some(DiskRole::Unfinished) => "the partition nix8s-new".to_owned(),
+            Some(DiskRole::System) | None => self.describe_content(),
+        };
+        format!("{} ({}, with {content})", self.find_lasting_path(), format_size(self.size))
+    }
+
+    /// The best path to write into a configuration. A disk without a serial number has at least the path of its slot.
+    pub fn find_lasting_path(&self) -> &str {
+        let below = |directory| self.list_permanent_paths().find(|path| path.starts_with(directory));
+        below("/dev/disk/by-id/")
+            .or_else(|| below("/dev/disk/"))
+            .or_else(|| self.stable_path())
+            .unwrap_or_default()
     }
 
     /// Describes the disk's content, as a phrase that can follow "contains".

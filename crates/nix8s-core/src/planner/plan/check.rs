@@ -185,6 +185,7 @@ impl<'a> Check<'a> {
             | EffectKind::BeginShutdown
             | EffectKind::EndShutdown
             | EffectKind::EnrolDisks
+            | EffectKind::FormatDataDisks
             | EffectKind::Unlock
             | EffectKind::PowerOn
             | EffectKind::PowerCycle
@@ -421,10 +422,11 @@ impl<'a> Check<'a> {
                         .as_ref()
                         .is_some_and(|boots| wanted.get(&m.name).is_some_and(|w| w.path == *boots))
                 });
-            let keeps_system = self
-                .probe(&m.name)
-                .zip(wanted.get(&m.name))
-                .is_some_and(|(probe, wanted)| probe.find_layout_change(wanted, &m.disks).is_some());
+            let keeps_system = self.probe(&m.name).zip(wanted.get(&m.name)).is_some_and(|(probe, wanted)| {
+                let known = self.seen.history.machines.get(&m.name).and_then(|it| it.provisioned.as_ref());
+                probe.find_layout_change(wanted, &m.disks).is_some()
+                    || probe.survey_disks(wanted, m, known.map_or(&[], |it| &it.disks)).holds_update
+            });
             m.role == Role::Worker
                 && !m.skip
                 && self.stays_installed(m)

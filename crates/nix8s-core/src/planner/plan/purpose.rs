@@ -93,6 +93,7 @@ sentences! {
     SurvivesOneMachine "`defaults` keeps it available when one machine is lost";
     KeyComesFirst "every API server must be able to read encrypted Secrets before one writes them";
     SecretsMayBePlain "`secrets.encryptionAtRest` is on, and etcd may have Secrets from before";
+    DataDiskIsBlank "it is in `install.disks.data`, and blank";
     HasOneNode "only one node can run it";
     RunsAgain "the machine runs again";
     PodsMayReturn "the node can accept pods again";

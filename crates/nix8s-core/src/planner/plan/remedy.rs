@@ -17,6 +17,7 @@ sentences! {
     Replace { machine: String } "`nix8s node replace {machine}`";
     Reinstall { machine: String } "`nix8s node reinstall {machine}`";
     CancelReinstall { machine: String } "`nix8s node reinstall {machine} --undo`";
+    AcceptHardware { machine: String } "`nix8s node accept {machine}`";
     Undrain { machine: String } "`nix8s node undrain {machine}`";
     Rebuild { machine: String } "`nix8s node rebuild {machine}`";
     Activate { machine: String } "`nix8s node rebuild {machine} --action switch`";

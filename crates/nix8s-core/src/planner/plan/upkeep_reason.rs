@@ -41,6 +41,36 @@ macro_rules! add_upkeep_reasons {
         => LoseVolumes { machine: name };
     [Earlier] AddressHolderLast { name: MachineName, other: MachineName } "{name} waits for {other}: the holder of the API address is changed last";
 
+    // Hardware that has changed.
+    [NotOurMachine] HasOtherMainboard { name: MachineName, is: String, had: String }
+        "{name} has its disk and its host key, but the hardware UUID {is} instead of {had}. If the mainboard was replaced or the disk was \
+         moved, run {}. If this is a clone, switch it off" => AcceptHardware { machine: name };
+    [NotOurMachine] HasOtherCard { name: MachineName, mac: String, has: List }
+        "{name} has no network card with the address {mac}, but has {has}: change `network.mac`";
+    [AsAsked] DiskHasOtherName { name: MachineName, path: String, is: String }
+        "{name} uses the disk {is} for what is configured as {path}. If the names have moved, write that path. To change to another disk, \
+         write that disk's /dev/disk/by-id path";
+    [WrongHardware] DiskNameIsUnreliable { name: MachineName, path: String, has: List }
+        "{path} of {name} may not be the disk that it was at the installation. Write these paths under `install`, with the data disks in the \
+         order of their partitions: {has}";
+    [WrongHardware] DataDiskIsMissing { name: MachineName, path: String, has: List }
+        "the data disk {path} of {name} is missing: connect it and reboot, or correct `install.disks.data`. If a blank disk has replaced it, \
+         write its path from this list, and run {}. The machine has {has}" => AcceptHardware { machine: name };
+    [WrongHardware] DataDiskIsNotBlank { name: MachineName, path: String, has: List }
+        "the new data disk {path} of {name} is not blank: correct `install.disks.data`, or erase the disk yourself with `wipefs --all`. The \
+         machine has {has}";
+    [WrongHardware] DataDiskIsAmbiguous { name: MachineName, path: String, has: List }
+        "two disks of {name} could be the data disk {path}: disconnect one of them, or name a blank disk by its /dev/disk/by-path path. The \
+         machine has {has}";
+    [WrongHardware] DataDiskIsOfAnother { name: MachineName, path: String }
+        "the data disk {path} of {name} is not in that machine's record, and may belong to another member: take it out, or use it with its \
+         data after {}" => AcceptHardware { machine: name };
+    [WrongHardware] DataPoolChanges { name: MachineName, path: String }
+        "nix8s does not make this change to the pool nix8sdata of {name}: undo the change, or add or remove {path} by hand, as the manual's \
+         page on disks describes";
+    [WrongHardware] DataDiskIsNotMounted { name: MachineName, at: String }
+        "nothing is mounted at {at} on {name}, so pods cannot use their volumes there: check the disk, and run {}" => Reboot { machine: name };
+
     // The encryption of Secrets.
     [Earlier] AwaitsSecretsKey { name: MachineName } "{name} waits for the key that encrypts Secrets";
     [Earlier] JoinsAfterEncryption { name: MachineName, via: MachineName }

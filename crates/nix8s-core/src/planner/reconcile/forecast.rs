@@ -22,6 +22,7 @@ use crate::model::created::ResourceAction;
 use crate::model::created::ResourceChange;
 use crate::model::created::TerraformPlan;
 use crate::model::created::VmState;
+use crate::model::hardware::DiskRole;
 use crate::model::hardware::Hardware;
 use crate::planner::plan::Plan;
 use crate::planner::plan::Reason;
@@ -266,6 +267,12 @@ fn assume_effect(cluster: &Cluster, seen: &mut Observed, effect: &Effect, now: T
             seen.machines
                 .insert(machine.clone(), ObservedMachine { reach: SshReachability::TimedOut, probe: None });
         }
+        Effect::FormatDataDisks { machine, disks, .. } => change_probe(seen, machine, |probe| {
+            for disk in &mut probe.hardware.disks {
+                let new = disks.iter().find(|new| new.disk == *disk);
+                disk.details.role = new.map(|new| DiskRole::Data(new.number)).or(disk.details.role);
+            }
+        }),
         Effect::Defragment { machine } => change_probe(seen, machine, |probe| probe.etcd_data = None),
         Effect::BackUp { .. } => (seen.backup.made, seen.backup.is_incomplete) = (Some(now), false),
         Effect::Procedure { machine, action: ProcedureAction::Record(record) } => {
@@ -357,7 +364,7 @@ fn find_wanted_system(seen: &Observed, machine: &MachineName) -> Option<System> 
 /// Assumes that a machine that was installed before the plan has finished its first boot.
 fn assume_first_boot(cluster: &Cluster, seen: &mut Observed, machine: &MachineName) {
     let history = seen.history.machines.get(machine).and_then(|history| history.provisioned.clone());
-    let Some(Provisioned { installation, uuid, at: _ }) = history else { return };
+    let Some(Provisioned { installation, uuid, .. }) = history else { return };
     let macs = cluster.machines.get(machine).and_then(|machine| machine.mac).into_iter().collect();
     let hardware = Hardware { uuid: uuid.unwrap_or_default(), macs, disks: Vec::new() };
     assume_running(cluster, seen, machine, &installation, hardware);

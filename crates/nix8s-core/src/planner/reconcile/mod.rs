@@ -11,6 +11,7 @@ mod builder;
 mod bundled;
 mod control_plane;
 mod creation;
+mod data_disks;
 mod datastore;
 mod destroy;
 mod encryption;

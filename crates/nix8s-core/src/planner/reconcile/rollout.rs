@@ -58,6 +58,18 @@ pub(super) fn plan_health_checks(view: &MachineView<'_>, wanted: &System) -> Opt
     (view.action != Action::Boot).then_some((effect, Purpose::HealthChecks))
 }
 
+/// The steps that must succeed before a machine can run the wanted system.
+pub(super) fn prepare_disks(
+    cx: &PlanContext<'_>,
+    view: &MachineView<'_>,
+    wanted: &System,
+) -> Vec<PlannedEffect> {
+    super::data_disks::plan_formatting(view)
+        .into_iter()
+        .chain(unlock::prepare_update(cx, view, wanted))
+        .collect()
+}
+
 /// Updates one machine: drains it if necessary, switches the system, runs the health checks, and uncordons
 /// it.
 pub(super) fn plan_update(
@@ -67,7 +79,7 @@ pub(super) fn plan_update(
     class: ChangeClass,
     out: &mut PlanBuilder<'_, '_>,
 ) {
-    let mut links = Vec::from_iter(unlock::prepare_update(cx, view, wanted));
+    let mut links = prepare_disks(cx, view, wanted);
     let drains = class == ChangeClass::Drain;
     if drains {
         links.extend(plan_drain_if_possible(cx, view, describe_changes(view, wanted)));

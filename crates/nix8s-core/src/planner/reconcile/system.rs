@@ -17,6 +17,7 @@ use super::rollout::describe_changes;
 use super::rollout::plan_health_checks;
 use super::rollout::plan_reboot;
 use super::rollout::plan_update;
+use super::rollout::prepare_disks;
 use super::unlock;
 use crate::model::Action;
 use crate::model::Reboot;
@@ -82,6 +83,7 @@ pub(super) fn plan(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>) {
         for reason in [explain_layout_change(view), explain_address_change(cx, view)].into_iter().flatten() {
             out.add_wait(Some(view.name), reason);
         }
+        super::data_disks::plan(cx, view, out);
         report_pending_activation(view, out);
         unlock::plan_enrolment_finish(cx, view, out);
         match view.situation {
@@ -214,10 +216,7 @@ fn plan_update_before_join(cx: &PlanContext<'_>, view: &MachineView<'_>, out: &m
     }
     if plan_copy_if_missing(cx, view, wanted, out) {
         let switch = (build_switch_effect(cx, view, wanted), Purpose::NotAMemberYet);
-        out.add_chain(
-            Risk::None,
-            unlock::prepare_update(cx, view, wanted).into_iter().chain([switch]).collect(),
-        );
+        out.add_chain(Risk::None, prepare_disks(cx, view, wanted).into_iter().chain([switch]).collect());
     }
 }
 
@@ -255,7 +254,7 @@ fn plan_standalone_machine(cx: &PlanContext<'_>, view: &MachineView<'_>, out: &m
     }
     if there {
         let reason = describe_changes(view, wanted);
-        let mut links = Vec::from_iter(unlock::prepare_update(cx, view, wanted));
+        let mut links = prepare_disks(cx, view, wanted);
         links.push((build_switch_effect(cx, view, wanted), reason));
         links.extend(plan_health_checks(view, wanted));
         out.add_chain(Risk::Interrupts, links);

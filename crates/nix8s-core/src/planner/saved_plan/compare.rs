@@ -245,6 +245,7 @@ fn is_incidental(saved: &SavedCluster, step: &Step) -> bool {
         Kind::GenerateSecrets
         | Kind::ApplyMachines
         | Kind::DeleteMachine
+        | Kind::FormatDataDisks
         | Kind::Install
         | Kind::Adopt
         | Kind::Init

@@ -201,6 +201,7 @@ kinds! {
     BeginShutdown              "begin-shutdown"     "begin shutdown on"          Free    Keep      Finish  Other   []             []             []            [];
     EndShutdown                "end-shutdown"       "end shutdown on"            Free    Keep      Finish  Other   []             []             []            [];
     EnrolDisks(machine)        "enrol-disks"        "enrol disks on"             Free    Keep      Finish  Other   []             []             []            [];
+    FormatDataDisks(machine)   "format-data-disks"  "format data disks on"       Free    Keep      Finish  System  []             []             []            [];
     Unlock(machine)            "unlock"             "unlock"                     Free    Keep      Finish  Other   []             []             []            [];
     PowerOn(machine)           "power-on"           "power on"                   Free    Keep      Finish  Other   []             []             []            [];
     PowerCycle(machine)        "power-cycle"        "power-cycle"                Free    Interrupt Finish  Other   []             []             []            [];

@@ -160,6 +160,7 @@ impl History {
             | Effect::BeginShutdown
             | Effect::EndShutdown
             | Effect::EnrolDisks { .. }
+            | Effect::FormatDataDisks { .. }
             | Effect::Unlock { .. }
             | Effect::PowerOn { .. }
             | Effect::PowerCycle { .. }
@@ -341,6 +342,7 @@ impl History {
             | Effect::Reboot { .. }
             | Effect::PowerOff { .. }
             | Effect::EnrolDisks { .. }
+            | Effect::FormatDataDisks { .. }
             | Effect::Unlock { .. }
             | Effect::PowerOn { .. }
             | Effect::PowerCycle { .. }

@@ -13,6 +13,7 @@ use crate::model::EraseScope;
 use crate::model::Role;
 use crate::model::StorePath;
 use crate::model::Transition;
+use crate::model::hardware::RecordedDisk;
 use crate::state::effect::EffectKind;
 use crate::state::effect::FailureClass;
 
@@ -170,6 +171,9 @@ pub struct Provisioned {
     pub installation: String,
     /// The hardware's DMI UUID at that time.
     pub uuid: Option<String>,
+    /// The machine's disks. They are recorded when the installed system is first observed.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub disks: Vec<RecordedDisk>,
     /// When the installation was made or recognised.
     pub at: Timestamp,
 }

@@ -4,6 +4,8 @@ use std::collections::BTreeMap;
 
 use super::Probe;
 use super::System;
+use super::disks::DATA_KEY;
+use super::disks::may_move;
 use crate::model::Disks;
 use crate::model::hardware::Disk;
 use crate::model::hardware::DiskContent;
@@ -28,7 +30,7 @@ impl Probe {
     ) -> Option<LayoutChange<'a>> {
         let (wanted, is) = (wanted.layout.as_ref()?, self.running.as_ref()?.layout.as_ref()?);
         (wanted != is)
-            .then(|| find_changed_key(wanted, is))
+            .then(|| find_changed_key(wanted, is, |key| key != DATA_KEY || !self.has_labelled_disks()))
             .flatten()
             .or_else(|| self.find_system_disk_change(disks))
     }
@@ -37,11 +39,12 @@ impl Probe {
     /// to the configured disk, whatever that disk contains.
     fn find_system_disk_change<'a>(&'a self, configured: &'a Disks) -> Option<LayoutChange<'a>> {
         // Mirrors are exempt, because both disks hold the system, even while one disk is being replaced. Disk rules are exempt,
-        // because a rule applies only during an installation.
-        let wanted = configured
-            .main
-            .as_deref()
-            .filter(|_| configured.mirror.is_none() && configured.rule.is_none())?;
+        // because a rule applies only during an installation. A name that may have moved is no change of the configuration.
+        let wanted = configured.main.as_deref().filter(|path| {
+            configured.mirror.is_none()
+                && configured.rule.is_none()
+                && !(may_move(path) && self.has_labelled_disks())
+        })?;
         let disks = &self.hardware.disks;
         let has = |disk: &Disk, path: &str| disk.paths.iter().any(|known| known == path);
         if disks.iter().find(|disk| has(disk, wanted))?.content == DiskContent::Managed {
@@ -58,8 +61,9 @@ impl Probe {
 fn find_changed_key<'a>(
     wanted: &'a BTreeMap<String, String>,
     is: &'a BTreeMap<String, String>,
+    is_fixed: impl Fn(&str) -> bool,
 ) -> Option<LayoutChange<'a>> {
-    let key = wanted.keys().chain(is.keys()).find(|key| wanted.get(*key) != is.get(*key))?;
+    let key = wanted.keys().chain(is.keys()).find(|key| is_fixed(key) && wanted.get(*key) != is.get(*key))?;
     let value = |layout: &'a BTreeMap<String, String>| layout.get(key).map_or("not set", String::as_str);
     Some(LayoutChange { key, wanted: value(wanted), is: value(is) })
 }

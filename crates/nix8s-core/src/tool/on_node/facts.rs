@@ -74,6 +74,7 @@ pub fn parse_script_output(text: &str) -> Result<Probe, UnexpectedOutput> {
             .map(|line| line.split_whitespace().map(str::to_owned).collect::<BTreeSet<_>>()))
         .reduce(|shared, tokens| &shared & &tokens)
         .unwrap_or_default(),
+        unmounted: facts.lines("unmounted").map(str::to_owned).collect(),
         generation: facts.lines("generation").find_map(parse_generation),
         needs_reboot: facts.has_section("restart"),
         pending: facts.has_section("armed"),

@@ -8,6 +8,7 @@ use serde_json::Value;
 use crate::model::hardware::DiskContent;
 use crate::model::hardware::DiskDetails;
 use crate::model::hardware::DiskKind;
+use crate::model::hardware::DiskRole;
 
 /// The prefix of the labels that nix8s gives to partitions and file systems.
 const LABEL_PREFIX: &str = "nix8s-";
@@ -34,6 +35,7 @@ pub(super) struct BlockDevice {
     pub(super) wwn: Option<String>,
     fstype: Option<String>,
     pttype: Option<String>,
+    ptuuid: Option<String>,
     partlabel: Option<String>,
     label: Option<String>,
     model: Option<String>,
@@ -70,6 +72,15 @@ fn keep_printable(text: &str) -> String {
     text.trim().chars().filter(|c| matches!(c, ' '..='~')).take(60).collect()
 }
 
+fn parse_role(label: &str) -> Option<DiskRole> {
+    match label {
+        "nix8s-ESP" | "nix8s-ESP2" => Some(DiskRole::System),
+        "nix8s-etcd" => Some(DiskRole::Etcd),
+        "nix8s-new" => Some(DiskRole::Unfinished),
+        _ => label.strip_prefix(DATA_LABEL_PREFIX)?.parse().ok().map(DiskRole::Data),
+    }
+}
+
 impl BlockDevice {
     pub(super) fn classify_content(&self, unread: &[&str]) -> DiskContent {
         if self.has_matching_device(&|device| unread.contains(&device.path.as_str())) {
@@ -93,7 +104,10 @@ impl BlockDevice {
         let devices = std::iter::once(self).chain(&self.children);
         let file_systems: BTreeSet<String> =
             devices.filter_map(|device| device.fstype.as_deref()).map(keep_printable).collect();
+        let role = self.children.iter().find_map(|partition| parse_role(partition.partlabel.as_deref()?));
         DiskDetails {
+            role,
+            table: role.and(self.ptuuid.as_deref()).map(keep_printable).unwrap_or_default(),
             model: keep_printable(self.model.as_deref().unwrap_or_default()),
             kind,
             is_unusable: read_flag(&self.ro) == Some(true)

@@ -30,7 +30,7 @@ print_equipment
 
 section lsblk
 # lsblk nests partitions in their disks only if NAME is among the columns.
-disks=$(lsblk --json --bytes --output NAME,PATH,TYPE,SIZE,SERIAL,WWN,FSTYPE,PTTYPE,PARTTYPE,PARTLABEL,LABEL,MODEL,TRAN,ROTA,RO)
+disks=$(lsblk --json --bytes --output NAME,PATH,TYPE,SIZE,SERIAL,WWN,FSTYPE,PTTYPE,PTUUID,PARTTYPE,PARTLABEL,LABEL,MODEL,TRAN,ROTA,RO)
 [ -z "$disks" ] || said "$disks"
 section links
 for l in "$root"/dev/disk/by-id/* "$root"/dev/disk/by-path/*; do
@@ -77,6 +77,12 @@ if [ -e "$root/etc/NIXOS" ] || [ -e "$root/run/current-system" ]; then
     device=$(cryptsetup status "${mapped##*/}" | sed -n 's/^ *device: *//p')
     [ -z "$device" ] || printf ' %s\n' "$(cryptsetup luksDump "$device" | sed -n '/^Tokens:/,/^Digests:/s/^  [0-9]*: //p' | tr '\n' ' ')"
   done
+  section unmounted
+  if [ -r "$root/etc/fstab" ]; then
+    while read -r _ at _; do
+      case $at in /var/lib/nix8s-data | /var/lib/nix8s-data/[0-9] | /var/lib/nix8s-data/[0-9][0-9]) grep -qs " $at " "$root/proc/1/mounts" || printf ' %s\n' "$at" ;; esac
+    done <"$root/etc/fstab"
+  fi
   section generation
   readlink "$root/nix/var/nix/profiles/system" | lines
   # Compares what the machine has booted with what it would boot now.

@@ -136,6 +136,7 @@ impl Overview {
             | What::Renew { .. }
             | What::LeftBehind { .. }
             | What::TakenBack { .. }
+            | What::HardwareRecorded { .. }
             | What::Migrated { .. } => {}
         }
     }

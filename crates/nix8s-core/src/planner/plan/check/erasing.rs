@@ -9,6 +9,7 @@ use crate::model::created::ResourceAction;
 use crate::model::created::ResourceChange;
 use crate::model::hardware::Disk;
 use crate::model::hardware::DiskContent;
+use crate::model::hardware::DiskRole;
 use crate::planner::plan::Step;
 use crate::planner::plan::rule::Rule;
 use crate::state::effect::Effect;
@@ -101,8 +102,26 @@ impl Check<'_> {
         self.report_violation(Rule::MembersAreNotErased, &step.id, text);
     }
 
+    /// Without an approval, only a disk without data is formatted (rule 2).
+    fn check_formatting(&mut self, step: &Step) {
+        let Effect::FormatDataDisks { machine, disks, .. } = &step.effect else { return };
+        for new in disks {
+            let found = self.probe(machine).and_then(|probe| probe.find_disk(&new.path));
+            if !found.is_some_and(|it| {
+                it.content == DiskContent::Empty || it.details.role == Some(DiskRole::Unfinished)
+            }) {
+                self.report_violation(
+                    Rule::NeverErasedTwice,
+                    &step.id,
+                    format!("{} of {machine} is not blank", new.path),
+                );
+            }
+        }
+    }
+
     /// An installed machine is erased only with an approval, and if its hardware is the same (rule 2).
     pub(super) fn check_erasure(&mut self, step: &Step) {
+        self.check_formatting(step);
         let Effect::Install { machine, scope, hardware, .. } = &step.effect else { return };
         let history = self.seen.history.machines.get(machine);
         let provisioned = history.and_then(|p| p.provisioned.as_ref());

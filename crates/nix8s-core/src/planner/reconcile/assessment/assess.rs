@@ -85,7 +85,7 @@ impl<'a> Facts<'a> {
         running: &System,
         wanted: &System,
     ) -> ChangeClass {
-        if view.find_layout_change().is_some() {
+        if view.find_layout_change().is_some() || view.survey_disks().holds_update {
             return ChangeClass::Same;
         }
         // etcd refuses a member that returns with another address.

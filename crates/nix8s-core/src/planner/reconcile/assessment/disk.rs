@@ -6,9 +6,13 @@ use crate::model::EraseScope;
 use crate::model::InstallPhase;
 use crate::model::List;
 use crate::model::hardware::Disk;
+use crate::model::hardware::DiskContent;
 use crate::planner::plan::DiskSizes;
 use crate::planner::plan::Reason;
 use crate::state::observed::Os;
+use crate::state::observed::Probe;
+use crate::state::observed::list_roles;
+use crate::state::observed::may_move;
 
 /// Reports that a machine does not have a disk which the installation needs, and which disks it has. Systems
 /// other than NixOS may name disks differently than the installer will.
@@ -48,4 +52,52 @@ pub fn find_unresolved_rule(view: &MachineView<'_>) -> Option<Reason> {
         }
         _ => Some(Reason::DiskRuleMatchesSeveral { name, matches: List::new(matching) }),
     }
+}
+
+/// Reports that a configured name may lead to another disk than at the machine's installation, so that nothing is erased by that name.
+pub fn find_unreliable_name(cx: &Facts<'_>, view: &MachineView<'_>) -> Option<Reason> {
+    let (disks, probe) = (&view.machine?.disks, view.probe?);
+    if !view.was_provisioned() && !view.has_our_mark(cx.cluster) {
+        return None;
+    }
+    let gives_all_up = cx.approved_erase_scope(view.name) == Some(EraseScope::All);
+    let is_recorded = |disk: &Disk| {
+        !disk.serial.is_empty() && view.recorded_disks().iter().any(|it| it.serial == disk.serial)
+    };
+    let (path, _) = list_roles(disks).filter(|(path, _)| may_move(path)).find(|(path, role)| match probe
+        .find_disk(path)
+    {
+        // It may be the disk of a storage system, which the configuration does not name.
+        Some(disk) if disk.content == DiskContent::Foreign && disk.details.role.is_none() => {
+            !is_recorded(disk)
+                && !path.starts_with("/dev/disk/by-path/")
+                && probe.list_real_disks().nth(1).is_some()
+        }
+        _ if gives_all_up => false,
+        found => {
+            found.and_then(|disk| disk.details.role).is_some_and(|other| other != *role)
+                || probe.list_moved_names(disks).any(|(moved, _)| moved == *path)
+        }
+    })?;
+    Some(Reason::DiskNameIsUnreliable {
+        name: view.name.clone(),
+        path: path.to_owned(),
+        has: list_candidates(probe),
+    })
+}
+
+/// Describes all disks of a machine with their content.
+pub fn list_candidates(probe: &Probe) -> List {
+    let describe = |disk: &Disk| {
+        let has_twin = probe.list_real_disks().filter(|other| other.serial == disk.serial).nth(1).is_some();
+        // Either twin may get the path that is made of their serial number.
+        let paths = disk
+            .paths
+            .iter()
+            .filter(|path| may_move(path) || !has_twin || disk.serial.is_empty())
+            .cloned()
+            .collect();
+        Disk { paths, ..disk.clone() }.describe_as_candidate()
+    };
+    probe.list_real_disks().map(describe).collect()
 }

@@ -119,6 +119,7 @@ pub fn is_updatable(cx: &Machines<'_>, view: &MachineView<'_>) -> bool {
         EffectKind::Build,
         EffectKind::Copy,
         EffectKind::EnrolDisks,
+        EffectKind::FormatDataDisks,
         EffectKind::Drain,
         EffectKind::Switch,
         EffectKind::Reboot,

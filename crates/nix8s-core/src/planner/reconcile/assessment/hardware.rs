@@ -12,6 +12,9 @@ pub fn find_install_block(cx: &Facts<'_>, view: &MachineView<'_>) -> Option<Reas
     let machine =
         view.machine.filter(|machine| machine.install && machine.provisioner.uses_nixos_anywhere())?;
     let name = view.name.clone();
+    if let Some(reason) = super::disk::find_unreliable_name(cx, view) {
+        return Some(reason);
+    }
     let Some(system) = view.wanted else { return Some(Reason::IsNotEvaluated { name }) };
     // Only the configured system can be built, and the user has rolled that system back.
     let held = cx.seen.history.hold.as_ref().and_then(|hold| hold.machines.get(view.name));

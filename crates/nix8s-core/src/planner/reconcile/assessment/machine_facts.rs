@@ -10,8 +10,10 @@ use crate::model::Role;
 use crate::model::Version;
 use crate::model::hardware::Disk;
 use crate::model::hardware::DiskContent;
+use crate::model::hardware::RecordedDisk;
 use crate::state::history::MachineHistory;
 use crate::state::observed::Cordon;
+use crate::state::observed::DiskSurvey;
 use crate::state::observed::Known;
 use crate::state::observed::LayoutChange;
 use crate::state::observed::NodeState;
@@ -116,6 +118,22 @@ impl<'a> MachineFacts<'a> {
     /// A change of the disk layout, which only an installation could apply. The machine keeps its current system.
     pub fn find_layout_change(&self) -> Option<LayoutChange<'a>> {
         self.probe?.find_layout_change(self.wanted?, &self.machine?.disks)
+    }
+
+    /// The disks in the machine's record.
+    pub fn recorded_disks(&self) -> &'a [RecordedDisk] {
+        self.history.provisioned.as_ref().map_or(&[], |known| &known.disks)
+    }
+
+    /// How the disks of the running machine relate to its wanted system.
+    pub fn survey_disks(&self) -> DiskSurvey<'a> {
+        let known =
+            self.probe.zip(self.wanted).zip(self.machine).filter(|_| self.find_layout_change().is_none());
+        known
+            .map(|((probe, wanted), machine)| {
+                probe.survey_disks(wanted, &machine.disks, self.recorded_disks())
+            })
+            .unwrap_or_default()
     }
 
     /// The version of the machine's kubelet. The Node may not report an upgrade yet.

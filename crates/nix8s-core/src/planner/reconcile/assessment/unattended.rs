@@ -1,5 +1,6 @@
 //! The limits of an unattended run: maintenance windows, and passphrases that must be typed at a machine's console.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use jiff::SignedDuration;
@@ -38,6 +39,12 @@ fn find_windows<'a>(cx: &Machines<'a>, view: &MachineView<'_>) -> Option<(&'a Ma
 pub fn check_console_need(cx: &Machines<'_>, view: &MachineView<'_>, is_update: bool) -> Option<Reason> {
     let (encryption, probe) = (view.machine?.encryption.as_ref()?, view.probe?);
     let reboots = !is_update || probe.needs_reboot || needs_reboot(cx.cluster, view, view.wanted?);
-    (cx.approval.is_unattended && reboots && encryption.needs_console(&probe.disk_tokens, is_update))
+    // A new disk does not get the tokens that the user has enrolled by hand.
+    let tokens = if is_update && !view.survey_disks().blank.is_empty() {
+        &BTreeSet::new()
+    } else {
+        &probe.disk_tokens
+    };
+    (cx.approval.is_unattended && reboots && encryption.needs_console(tokens, is_update))
         .then(|| Reason::NeedsConsole { name: view.name.clone() })
 }

@@ -207,6 +207,11 @@ pub fn is_in_first_boot(view: &MachineView<'_>, cx: &Machines<'_>) -> bool {
 fn explain_needed_erasure(view: &MachineView<'_>, cx: &Machines<'_>) -> Reason {
     let (name, os) = (view.name.clone(), view.describe_os());
     let mark = view.probe.and_then(|p| p.mark.as_ref());
+    // A machine that still has its system should rather be booted from its disk.
+    let is_to_be_erased = mark.is_none() || cx.approved_erase_scope(view.name).is_some();
+    if let Some(reason) = super::disk::find_unreliable_name(cx, view).filter(|_| is_to_be_erased) {
+        return reason;
+    }
     if let Some((path, disk)) = find_misplaced_data_disk(view) {
         return Reason::SystemDiskIsDataDisk { name, path: path.to_owned(), disk: disk.to_string() };
     }
@@ -284,6 +289,19 @@ fn explain_unmanaged_machine(view: &MachineView<'_>, cx: &Machines<'_>) -> Reaso
     let other_card = other_card.filter(|mac| macs.is_some_and(|macs| !macs.contains(mac)));
     if view.has_our_mark(cx.cluster) && known.is_none() && other_card.is_none() {
         return explain_needed_erasure(view, cx);
+    }
+    let installed = view.history.provisioned.as_ref().map(|known| &known.installation);
+    if view.is_provisioned(cx.cluster) && mark.map(|mark| &mark.installation) == installed {
+        return match other_card {
+            Some(mac) => {
+                Reason::HasOtherCard { name, mac: mac.to_string(), has: macs.into_iter().flatten().collect() }
+            }
+            None => Reason::HasOtherMainboard {
+                name,
+                is: uuid.to_owned(),
+                had: known.unwrap_or_default().to_owned(),
+            },
+        };
     }
     let sign = match (mark, known, other_card) {
         (_, Some(had), _) => Sign::OtherUuid { name: name.clone(), is: uuid.to_owned(), had: had.to_owned() },

@@ -70,9 +70,13 @@ pub(super) fn await_preparation(cx: &Machines<'_>, c: &Candidate<'_, '_>) -> Opt
         Disruption::Renew | Disruption::Units => &[EffectKind::Restart],
         Disruption::Components => &[EffectKind::UpgradeComponents],
         Disruption::Reboot => &[EffectKind::Cordon, EffectKind::Drain, EffectKind::Reboot],
-        Disruption::Leave | Disruption::Version | Disruption::System(_) => {
-            &[EffectKind::Cordon, EffectKind::Drain, EffectKind::UpgradeComponents, EffectKind::Switch]
-        }
+        Disruption::Leave | Disruption::Version | Disruption::System(_) => &[
+            EffectKind::FormatDataDisks,
+            EffectKind::Cordon,
+            EffectKind::Drain,
+            EffectKind::UpgradeComponents,
+            EffectKind::Switch,
+        ],
     };
     let mut refusals = kinds.iter().filter_map(|kind| find_blocker(cx, Some(name), *kind));
     // A disruption that has begun keeps its turn while a step is retried, and loses its turn when nix8s gives the step up.
