@@ -39,6 +39,9 @@ pub struct ProcedureRecord {
     pub on: MachineName,
     /// The control planes that the user has declared lost.
     pub lost: BTreeSet<MachineName>,
+    /// Whether the restore moves the cluster to the configured addresses.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub renumbers: bool,
 }
 
 /// The credentials that a rotation replaces in a running cluster.
@@ -203,7 +206,7 @@ impl ProcedureRecord {
             (None, None) => format!("recover {cluster}"),
         };
         let lost: String = self.lost.iter().map(|name| format!(" --lost {name}")).collect();
-        format!("nix8s {command}{lost}")
+        format!("nix8s {command}{}{lost}", if self.renumbers { " --renumber" } else { "" })
     }
 
     /// Returns a copy of the record with another stage.
@@ -236,7 +239,16 @@ mod tests {
 
     fn make_record(sequence: i64, stage: ProcedureStage) -> ProcedureRecord {
         let (cluster, on) = ("prod".parse().unwrap(), "prod-cp1".parse().unwrap());
-        ProcedureRecord { cluster, sequence, stage, backup: None, rotates: None, on, lost: BTreeSet::new() }
+        ProcedureRecord {
+            cluster,
+            sequence,
+            stage,
+            backup: None,
+            rotates: None,
+            renumbers: false,
+            on,
+            lost: BTreeSet::new(),
+        }
     }
 
     #[test]

@@ -14,6 +14,7 @@ mod workloads;
 
 use std::collections::BTreeMap;
 use std::collections::BTreeSet;
+use std::net::IpAddr;
 use std::sync::Arc;
 
 use jiff::Timestamp;
@@ -246,6 +247,9 @@ pub struct Probe {
     /// The id of the local etcd member, if etcd answers.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub etcd_id: Option<String>,
+    /// The address that the local etcd member is set up with.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub etcd_address: Option<IpAddr>,
     /// Whether the local etcd member is the leader.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_etcd_leader: bool,
@@ -342,6 +346,7 @@ impl Probe {
             authority_end: None,
             trusts_former_authority: false,
             etcd: None,
+            etcd_address: None,
             etcd_id: None,
             is_etcd_leader: false,
             etcd_version: None,

@@ -409,8 +409,8 @@ fn a_cluster_of_kubeadm_keeps_the_address_of_its_api() {
     assert!(!says(&mut world, "[2001:DB8:0::5]:6443", Some("2001:db8::5")).contains("OtherCluster"));
     world.new_kernel();
     let other = says(&mut world, "10.0.0.5:6443", Some("10.0.0.6"));
-    let waits = "- OtherCluster: the API of prod is at 10.0.0.5:6443, which kubeadm cannot change: set `ha.vip` to that \
-                 address, or create a cluster with another name\n";
+    let waits = "- OtherCluster: the API of prod is at 10.0.0.5:6443, which a rollout of kubeadm cannot change: set `ha.vip` to that \
+                 address, or move the cluster with `nix8s backup now` and `nix8s restore prod --from newest --renumber`\n";
     assert_eq!(other, waits, "machines get no other address either");
     let gone = says(&mut world, "10.0.0.5:6443", None);
     assert!(gone.contains("set `ha.vip` to that address"), "{gone}");

@@ -52,6 +52,7 @@ fn recover(world: &mut World, lost: &[&str], chosen: Option<&str>) -> Result<Pro
 fn restore(world: &mut World, made_at: &str) -> ProcedurePlan {
     let survey = take_survey(world, &[]);
     let manifest = &Manifest {
+        encrypts_secrets: false,
         version: 1,
         cluster: world.cluster.name.clone(),
         uid: None,
@@ -62,6 +63,7 @@ fn restore(world: &mut World, made_at: &str) -> ProcedurePlan {
         machine: name("cp1"),
     };
     let request = RestoreRequest {
+        renumbers: false,
         name: "backup.age",
         manifest,
         is_of_another_cluster: false,

@@ -78,7 +78,7 @@ pub(super) async fn prepare_with_history(
         {
             return Err(Refusal::HasOwnKubernetes.into());
         }
-        Request::Restore { restart, other_cluster } => {
+        Request::Restore { restart, other_cluster, renumber } => {
             let backup =
                 world.supplies.backup.as_deref().expect("the caller of a restore supplies the backup");
             let survey = survey_for_restart(world, &roster, restart).await?;
@@ -89,6 +89,7 @@ pub(super) async fn prepare_with_history(
                 has_keys: backup.keys.is_some(),
                 token: compare_tokens(world, &survey, backup).await,
                 chosen: restart.on.as_ref(),
+                renumbers: *renumber,
                 way_back,
             };
             let procedure = procedure_plan::plan_restore(cluster, &survey, history, request)?;

@@ -24,6 +24,8 @@ pub enum Request {
         restart: Restart,
         /// Whether the user accepts a backup of another cluster with the same name.
         other_cluster: bool,
+        /// Whether the machines move to their configured addresses.
+        renumber: bool,
     },
     /// Restarts etcd from the data of one member.
     Recover(Restart),

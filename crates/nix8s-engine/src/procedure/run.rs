@@ -147,13 +147,18 @@ impl Run<'_> {
     ) -> Result<DowngradeSteps, ProcedureError> {
         let is_needed = procedure_plan::returns_to_earlier_release(&self.world.cluster, &approved.survey);
         let record = approved.procedure.record.as_ref();
-        let Some(record) = record.filter(|record| is_needed && record.stage == ProcedureStage::Begun) else {
+        let Some(record) =
+            record.filter(|record| (is_needed || record.renumbers) && record.stage == ProcedureStage::Begun)
+        else {
             return Ok(DowngradeSteps::default());
         };
         let mut world = self.world.clone();
         world.cluster = skip_lost_machines(&world.cluster, &record.lost);
         let (seen, _) = unless_stopped(self.stop, inspect_cluster(&world, self.journal.history())).await?;
-        Ok(procedure_plan::plan_downgrade(&world.cluster, &seen, &record.on)?)
+        Ok(match record.renumbers {
+            true => procedure_plan::plan_renumbering(&world.cluster, &seen, &self.world.membership().digest)?,
+            false => procedure_plan::plan_downgrade(&world.cluster, &seen, &record.on)?,
+        })
     }
 
     async fn end_restore(&mut self, record: &ProcedureRecord) -> Result<(), ProcedureError> {

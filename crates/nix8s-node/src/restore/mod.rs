@@ -133,6 +133,19 @@ pub fn restore_backup(machine: &Machine, distribution: Distribution, name: &str)
         Distribution::K0s => k0s::restore_backup(machine, &directory)?,
     }
     delete_other_control_plane_nodes(machine, distribution, name)?;
+    if distribution == Distribution::Kubeadm {
+        // kube-proxy reads the API address once, and has started before kubeadm replaced the address from the backup.
+        let here = format!("--field-selector=spec.nodeName={name}");
+        let delete = [
+            "--namespace=kube-system",
+            "delete",
+            "pod",
+            "--selector=k8s-app=kube-proxy",
+            &here,
+            "--wait=false",
+        ];
+        machine.run(&as_strs(&backup::build_kubectl_argv(distribution, &delete)))?;
+    }
     if crate::secrets_key::is_enabled(machine) {
         crate::secrets_key::store_in_datastore(machine, distribution)?;
     }

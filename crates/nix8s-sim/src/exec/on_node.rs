@@ -231,6 +231,7 @@ fn build_probe(world: &World, host: &Host) -> Probe {
         trusts_former_authority: kube.datastore.is_some() && kube.authority.former.is_some(),
         certificates_end: kube.certificates_end.and_then(|end| Timestamp::from_millisecond(end).ok()),
         etcd: world.members_seen_by(host),
+        etcd_address: None,
         etcd_id: None,
         etcd_data: None,
         volumes: world.volumes_on(name),

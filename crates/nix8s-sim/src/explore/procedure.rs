@@ -173,7 +173,11 @@ async fn recover_quorum(life: &mut Life) -> Result<(), Problem> {
 
 async fn restore_cluster(life: &mut Life, backup: Option<&str>) -> Result<(), Problem> {
     let control_planes = list_machines(life, Role::ControlPlane);
-    let request = |lost| Request::Restore { restart: Restart { lost, on: None }, other_cluster: false };
+    let request = |lost| Request::Restore {
+        restart: Restart { lost, on: None },
+        other_cluster: false,
+        renumber: false,
+    };
     let mut lost = BTreeSet::new();
     match life.random.between(0, 5) {
         0 if control_planes.len() > 1 => {

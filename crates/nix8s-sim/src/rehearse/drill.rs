@@ -192,7 +192,7 @@ impl User<'_> {
             }
             Task::Restore(backup) => {
                 self.run_procedure(
-                    &Request::Restore { restart: Restart::default(), other_cluster: false },
+                    &Request::Restore { restart: Restart::default(), other_cluster: false, renumber: false },
                     Some(backup),
                 )
                 .await

@@ -150,6 +150,7 @@ fn probe(random: &mut Random, machine: &Machine, system: &System) -> Probe {
         pending: random.chance(100),
         unconfirmed: random.chance(100),
         unmounted: Vec::new(),
+        etcd_address: None,
         secrets_key: random.chance(100).then(Default::default),
         kubelet: random.chance(300),
         datastore: random.chance(300),

@@ -17,6 +17,7 @@ Examples:
   nix8s restore prod --from newest
   nix8s restore prod --from prod-20261220T233400Z.tar.gz.age --confirm prod
   nix8s restore prod --from newest --lost cp3    cp3 is permanently lost
+  nix8s restore prod --from newest --renumber    move to another network
 
 The command shows the plan, and asks you to type the cluster's name. One control plane is restored from the backup, and the other control \
 planes join it. Pods on the workers keep running. Install new machines first with `nix8s apply`. If the command is interrupted, run it again: \
@@ -41,6 +42,9 @@ pub struct RestoreArgs {
     /// Accept a backup from a different cluster with the same name, such as an earlier cluster that you have destroyed
     #[arg(long)]
     other_cluster: bool,
+    /// Also move all machines to the addresses in the configuration, which stops every pod
+    #[arg(long)]
+    renumber: bool,
     /// Confirm with the cluster's name instead of answering the prompt
     #[arg(long, value_name = "NAME")]
     confirm: Option<String>,
@@ -48,11 +52,11 @@ pub struct RestoreArgs {
 
 /// Restores a cluster.
 pub fn run(cx: &Cx<'_>, args: &RestoreArgs) -> Result<Exit, CliError> {
-    let RestoreArgs { cluster, from, on, lost, other_cluster, confirm } = args;
+    let RestoreArgs { cluster, from, on, lost, other_cluster, renumber, confirm } = args;
     let cluster = project::select_cluster(&project::load_fleet(cx)?, Some(cluster))?;
     let history = state_dir::read_history(&*state_dir::open_to_read(cx, &cluster.name)?)?;
     let restart = procedures::resolve_restart(&cluster, &history, lost, on.as_deref())?;
-    let request = Request::Restore { restart, other_cluster: *other_cluster };
+    let request = Request::Restore { restart, other_cluster: *other_cluster, renumber: *renumber };
     let supplies = procedures::open_restore_supplies(cx, &cluster, from)?;
     Order { cx, cluster, request, supplies }.confirm_and_run(confirm.as_deref())
 }

@@ -165,7 +165,10 @@ impl<'o> Order<'o> {
         state: &Arc<StateDir>,
         approved: &PreparedProcedure,
     ) -> Result<(), CliError> {
-        if self.supplies.backup.is_some() && returns_to_earlier_release(&self.cluster, &approved.survey) {
+        let renumbers = matches!(self.request, Request::Restore { renumber: true, .. });
+        if renumbers
+            || (self.supplies.backup.is_some() && returns_to_earlier_release(&self.cluster, &approved.survey))
+        {
             systems::prepare_systems(self.cx, &self.cluster, state)?;
         }
         // Renew the user's kubeconfig first, because the next step removes the CA that signed it.

@@ -162,7 +162,9 @@ async fn describe_restore(
         "{name} will be restored as of {made}, {age} ago (Kubernetes {}, from {}):",
         manifest.kubernetes, manifest.machine
     )];
-    if returns_to_earlier_release(&world.cluster, survey) {
+    if record.renumbers {
+        lines.push("  all machines: stop all pods, get their configured systems and addresses, reboot unless `upgrade.reboot` is never, and join again".to_owned());
+    } else if returns_to_earlier_release(&world.cluster, survey) {
         lines.push(format!(
             "  all machines: return to the configured Kubernetes {}, and restart Kubernetes or reboot without a drain, as `upgrade.reboot` says",
             world.cluster.version.minor_only()
@@ -186,11 +188,13 @@ async fn describe_restore(
     });
     let is_worker = |name: &&MachineName| !world.cluster.control_planes().any(|it| it.name == **name);
     let newer = List::new(deleted.flatten().filter(is_worker));
-    if !newer.is_empty() {
+    if !newer.is_empty() && !record.renumbers {
         lines.push(format!("  {newer}: joined after the backup, so Kubernetes is removed without a drain, then the machines rejoin"));
     }
     let others = if newer.is_empty() { "workers" } else { "other workers" };
-    lines.push(format!("  {others} keep their pods; the API is unavailable for a few minutes"));
+    if !record.renumbers {
+        lines.push(format!("  {others} keep their pods; the API is unavailable for a few minutes"));
+    }
     if survey.find_finished_restore(&world.cluster, manifest.at).is_some() {
         lines.push(
             "This backup was already restored once. This command restores the backup again.".to_owned(),

@@ -39,6 +39,7 @@ const TROUBLES: &[Trouble] = &[
         reported_by: "plan -v",
         sentence: "prod-w1 was removed: ",
     },
+    Trouble { story: &["simulate new-mainboard w1"], reported_by: "plan", sentence: "but the hardware UUID" },
     Trouble { story: &["node drain w1"], reported_by: "plan", sentence: "prod-w1 is paused" },
     Trouble {
         story: &["node delete --lost w1"],
@@ -87,8 +88,8 @@ const TROUBLES: &[Trouble] = &[
 ];
 
 /// These need virtual machines or real clusters (`tests/clusters/recovery.rs`), or are tested with their commands.
-const TESTED_ELSEWHERE: [&str; 8] =
-    ["reboot", "rollback", "shutdown", "start", "certs", "lima", "recover", "restore"];
+const TESTED_ELSEWHERE: [&str; 9] =
+    ["backup", "reboot", "rollback", "shutdown", "start", "certs", "lima", "recover", "restore"];
 
 fn typed(project: &Project, line: &str) -> Ran {
     let words: Vec<&str> = line.split(' ').collect();

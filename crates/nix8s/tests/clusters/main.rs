@@ -43,6 +43,7 @@ mod real;
 mod recovery;
 mod reinstall;
 mod removal;
+mod renumber;
 mod saved_plan;
 mod site;
 mod small;

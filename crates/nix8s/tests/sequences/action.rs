@@ -57,6 +57,7 @@ pub const ACTIONS: &[(u64, Action)] = &[
     (1, "simulate power-off cp1; simulate power-off cp2; simulate power-off cp3; start --on cp1"),
     (1, "backup now; backup check"),
     (2, "restore c --from newest --confirm c"),
+    (1, "backup now; edit setting; restore c --from newest --renumber --confirm c"),
     (1, "edit version; apply --yes; edit undo; edit kernel; restore c --from newest --confirm c"),
     (2, "simulate power-off cp2; simulate power-off cp3; recover c --confirm c --lost cp2 --lost cp3"),
     (1, "certs renew"),

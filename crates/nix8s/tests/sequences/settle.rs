@@ -190,6 +190,7 @@ impl Play<'_> {
                 return None;
             }
             Remedy::Apply
+            | Remedy::Renumber { .. }
             | Remedy::StartOn { .. }
             | Remedy::ShutDown { .. }
             | Remedy::EraseAll { .. }

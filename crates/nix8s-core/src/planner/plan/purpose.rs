@@ -83,6 +83,7 @@ sentences! {
     DiffersWithEtcd36 { parts: List } "to update {parts}, with etcd 3.6 in place of 3.5";
     DiffersInStaticPods { parts: List } "to update {parts}, which kubeadm applies to the control plane";
     CopiedFirst "before anything is drained";
+    MovesToNewNetwork "the cluster moves to its configured addresses";
     GoesBack { version: Version } "the cluster is restored to Kubernetes {version}";
     WasNotConfirmed "the new system is running, but nix8s exited before confirming it";
     PodsMoveFirst "pods are evicted first, within their disruption budgets";

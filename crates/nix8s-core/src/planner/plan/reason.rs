@@ -62,8 +62,9 @@ add_upkeep_reasons! {
     [Silent] WorkerWorksElsewhere { name: MachineName, at: IpAddr, wanted: IpAddr }
         "{name} answers at {at} instead of {wanted}: set `ip: {at}` again, or add the new address to the machine (`ip address add`) and apply \
          again";
-    [Silent] ControlPlaneWorksElsewhere { name: MachineName, at: IpAddr, wanted: IpAddr }
-        "{name} answers at {at} instead of {wanted}: set `ip: {at}` again";
+    [Silent] ControlPlaneWorksElsewhere { name: MachineName, at: IpAddr, wanted: IpAddr, cluster: String }
+        "{name} answers at {at} instead of {wanted}: set `ip: {at}` again. To move the cluster, add the new addresses to the machines \
+         (`ip address add`), and run {}" => Renumber { cluster: cluster };
     [Silent] FirstStart { name: MachineName }
         "{name}: installed, and booting from its disk. If it does not answer soon, check its console and the boot order of its firmware";
     [Silent] HoldsOnlyCopy { name: MachineName, cluster: String }
@@ -443,20 +444,21 @@ add_upkeep_reasons! {
         "`{key}` of {cluster} is {wanted} in the configuration, but the cluster was created with {is}, which cannot be changed: undo the \
          change, or create a cluster with another name";
     [OtherCluster] EndpointIsNoVip { cluster: String, is: String }
-        "the API of {cluster} is at {is}, which kubeadm cannot change: remove `ha.vip` from the configuration, or create a cluster with \
-         another name";
+        "the API of {cluster} is at {is}, which a rollout of kubeadm cannot change: remove `ha.vip` from the configuration, or move the \
+         cluster with {}" => Renumber { cluster: cluster };
     [OtherCluster] EndpointIsVip { cluster: String, is: String }
-        "the API of {cluster} is at {is}, which kubeadm cannot change: set `ha.vip` to that address, or create a cluster with another name";
+        "the API of {cluster} is at {is}, which a rollout of kubeadm cannot change: set `ha.vip` to that address, or move the cluster \
+         with {}" => Renumber { cluster: cluster };
     [OtherCluster] EncryptionDiffers { cluster: String, wanted: bool, is: bool }
         "`secrets.encryptionAtRest` of {cluster} is {wanted} in the configuration, but {is} on its control planes, which could no longer \
          read the Secrets: set {is} again";
-    [OtherCluster] ControlPlaneMoves { name: MachineName, is: IpAddr, wanted: IpAddr }
+    [OtherCluster] ControlPlaneMoves { name: MachineName, is: IpAddr, wanted: IpAddr, cluster: String }
         "{name} has the address {is} in etcd, but {wanted} in the configuration: set `ip: {is}` again. To change it, run {} and {}, give the \
-         machine its new address, change `ip`, and run {} and {}" => Remove { machine: name }, Apply, Undelete { machine: name }, Apply;
-    [OtherCluster] OnlyControlPlaneMoves { name: MachineName, is: IpAddr, wanted: IpAddr }
-        "{name} has the address {is} in etcd, but {wanted} in the configuration: set `ip: {is}` again. To change it, add another control plane \
-         first. Then run {} and {}, give the machine its new address, change `ip`, and run {} and {}"
-        => Remove { machine: name }, Apply, Undelete { machine: name }, Apply;
+         machine its new address, change `ip`, and run {} and {}. To move the whole cluster, run {}"
+        => Remove { machine: name }, Apply, Undelete { machine: name }, Apply, Renumber { cluster: cluster };
+    [OtherCluster] OnlyControlPlaneMoves { name: MachineName, is: IpAddr, wanted: IpAddr, cluster: String }
+        "{name} has the address {is} in etcd, but {wanted} in the configuration: set `ip: {is}` again, or move the cluster with {}"
+        => Renumber { cluster: cluster };
     [OtherCluster] IsEndpoint { name: MachineName }
         "{name} is not removed: all machines reach the API at its address, which kubeadm cannot change. In a cluster created with `ha.vip`, \
          every control plane can be removed";

@@ -27,6 +27,7 @@ sentences! {
     ShutDown { cluster: String } "`nix8s shutdown {cluster}`";
     ReleaseHold { cluster: String } "`nix8s rollback {cluster} --release`";
     Restore { cluster: String } "`nix8s restore {cluster} --from newest`";
+    Renumber { cluster: String } "`nix8s backup now` and `nix8s restore {cluster} --from newest --renumber`";
     Recover { cluster: String } "`nix8s recover {cluster}`";
     RecoverWithout { cluster: String, flags: String } "`nix8s recover {cluster}{flags}`";
     Rotate { cluster: String } "`nix8s certs rotate {cluster}`";

@@ -60,6 +60,8 @@ pub enum Refusal {
     MayRollBack(MachineName),
     #[error("the cluster cannot return to the earlier release: there is no system for {name}: {why}")]
     NoEarlierSystem { name: MachineName, why: String },
+    #[error("{name} cannot move to the new network: {why}")]
+    CannotMove { name: MachineName, why: String },
 
     #[error("no control plane has joined the cluster yet")]
     NoCluster,
@@ -144,6 +146,7 @@ impl Refusal {
             Self::KeysDiffer => "Copy the newest `encryption-provider-config` file to all control planes.".to_owned(),
             Self::WouldStayNewer(name) => format!("Start the machine again; or, if it is gone for good, run {}.", offer(lost(name))),
             Self::MayRollBack(_) => "Wait a few minutes until the machine has rolled back, or reboot it. Then run the same command again.".to_owned(),
+            Self::CannotMove { .. } => "Every member must have its new address (`ip address add`), and only the network may have changed in the configuration.".to_owned(),
             Self::NoEarlierSystem { .. } => "`nix8s plan` shows what is wrong with the configuration.".to_owned(),
             Self::NotReturned(_) => format!("Nothing was changed. Run {} first.", offer(Remedy::Apply)),
             Self::NoCluster => format!("{} installs the cluster.", offer(Remedy::Apply)),

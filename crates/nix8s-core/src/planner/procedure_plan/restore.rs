@@ -20,6 +20,7 @@ use crate::secret::backup::Manifest;
 use crate::secret::procedure::BackupSource;
 use crate::secret::procedure::ProcedureAction;
 use crate::secret::procedure::ProcedureRecord;
+use crate::secret::procedure::ProcedureStage;
 use crate::state::history::History;
 use crate::state::observed::Os;
 
@@ -38,7 +39,9 @@ pub struct RestoreRequest<'r> {
     pub token: BackupToken,
     /// The control plane that the user has chosen.
     pub chosen: Option<&'r MachineName>,
-    /// The steps that return machines to the configured release, if [`returns_to_earlier_release`].
+    /// Whether the machines move to their configured addresses.
+    pub renumbers: bool,
+    /// The steps that give the machines their configured systems, if they move or if [`returns_to_earlier_release`].
     pub way_back: DowngradeSteps,
 }
 
@@ -81,7 +84,17 @@ pub fn plan_restore(
     ensure_backup_fits(cluster, survey, first, &request)?;
     ensure_not_just_restored(cluster, survey, &request)?;
 
-    let record = survey.make_restart_record(cluster, first.name(), Some(backup));
+    // Some machines may have moved already, or it is too late to move them.
+    if let Some(begun) = survey.find_unfinished_restart(cluster).filter(|it| {
+        it.renumbers != request.renumbers && (it.renumbers || it.stage == ProcedureStage::Committed)
+    }) {
+        return Err(Refusal::Unfinished(Box::new(begun.clone())));
+    }
+    let switches = request.renumbers || returns_to_earlier_release(cluster, survey);
+    let record = ProcedureRecord {
+        renumbers: request.renumbers,
+        ..survey.make_restart_record(cluster, first.name(), Some(backup))
+    };
     let mut sequence = Sequence::new(cluster, survey, "restore", Some(record));
     let is_token_replaced = sequence.is_committed() && request.token == BackupToken::Replaced;
     if sequence.is_committed() {
@@ -110,7 +123,7 @@ pub fn plan_restore(
         sequence.add_action(&ProcedureAction::SendBackup, [first]);
         sequence.add_beginning();
         sequence.add_set_aside(survey.other_control_planes(first.name()));
-        if returns_to_earlier_release(cluster, survey) {
+        if switches {
             sequence.add_set_aside([first]);
             sequence.add_group(request.way_back.switch);
         }
@@ -118,7 +131,13 @@ pub fn plan_restore(
         sequence.add_checkpoint();
     }
     sequence.add_action(&ProcedureAction::AwaitAddress, [first]);
-    sequence.add_node_deletion(first, find_workers_joined_since(cluster, history, request.manifest.at));
+    let workers = match request.renumbers {
+        true => {
+            cluster.machines.values().filter(|it| it.role == Role::Worker).map(|it| it.name.clone()).collect()
+        }
+        false => find_workers_joined_since(cluster, history, request.manifest.at),
+    };
+    sequence.add_node_deletion(first, workers);
     if request.has_keys {
         sequence.add_action(&ProcedureAction::WriteEncryptionKeys, &survey.control_planes);
     }

@@ -244,6 +244,7 @@ impl Survey {
             .map(|record| record.sequence.saturating_add(1))
             .fold(self.at.as_second(), i64::max);
         ProcedureRecord {
+            renumbers: false,
             cluster: cluster.name.clone(),
             sequence,
             stage: ProcedureStage::Begun,

@@ -7,6 +7,7 @@
 use super::refusal::Refusal;
 use crate::model::Action;
 use crate::model::Cluster;
+use crate::model::Machine;
 use crate::model::MachineName;
 use crate::model::Reboot;
 use crate::model::Role;
@@ -16,6 +17,7 @@ use crate::planner::plan::Step;
 use crate::state::build_location::is_built_on_machine;
 use crate::state::effect::Effect;
 use crate::state::observed::Observed;
+use crate::state::observed::System;
 
 /// The steps before the backup is restored.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -63,34 +65,49 @@ pub fn plan_downgrade(
             }
             continue;
         }
-        let remote = is_built_on_machine(cluster.build, machine, &seen.build_platforms);
-        let (machine, path) = (name.clone(), system.path.clone());
-        if !probe.copied.contains(&path) {
-            let build = Effect::Build {
-                machine: machine.clone(),
-                system: path.clone(),
-                version: seen.wanted_version.clone(),
-                remote,
-            };
-            let copy = Effect::Copy { machine: machine.clone(), system: path.clone(), peer: None };
-            let after = vec![build.id()];
-            back.prepare.push(make_step(build, Risk::None, &version.minor_only(), Vec::new()));
-            if !remote {
-                back.prepare.push(make_step(copy, Risk::None, &version.minor_only(), after));
-            }
-        }
+        let purpose = Purpose::GoesBack { version: version.minor_only() };
+        back.prepare.extend(chain_steps(plan_copy(cluster, seen, machine, system), &purpose));
         let (reboot, action) = (cluster.upgrade.reboot, Action::Switch);
         // The cluster is down by now, so a machine that refused to reboot could never be drained. The preview announces the reboot.
         let restarts = reboot != Reboot::Never;
-        let switch = Effect::Switch { machine, system: path, reboot, action, restarts };
+        let switch =
+            Effect::Switch { machine: name.clone(), system: system.path.clone(), reboot, action, restarts };
         let is_last = name == last;
         let after = back.switch.iter().filter(|_| is_last).map(|step| step.id.clone()).collect();
-        back.switch.push(make_step(switch, Risk::Interrupts, &version.minor_only(), after));
+        back.switch.push(make_step(switch, purpose, after));
     }
     Ok(back)
 }
 
-fn make_step(effect: Effect, risk: Risk, version: &crate::model::Version, after: Vec<String>) -> Step {
-    let purpose = Purpose::GoesBack { version: version.clone() };
+/// Plans bringing a system to a machine that does not have it.
+pub(super) fn plan_copy(
+    cluster: &Cluster,
+    seen: &Observed,
+    machine: &Machine,
+    system: &System,
+) -> Vec<Effect> {
+    let probe = seen.machines.get(&machine.name).and_then(|it| it.probe.as_ref());
+    if probe.is_some_and(|probe| probe.copied.contains(&system.path)) {
+        return Vec::new();
+    }
+    let remote = is_built_on_machine(cluster.build, machine, &seen.build_platforms);
+    let (machine, system, version) = (machine.name.clone(), system.path.clone(), seen.wanted_version.clone());
+    let copy =
+        (!remote).then(|| Effect::Copy { machine: machine.clone(), system: system.clone(), peer: None });
+    [Effect::Build { machine, system, version, remote }].into_iter().chain(copy).collect()
+}
+
+/// Makes steps that each follow the previous one.
+pub(super) fn chain_steps(effects: Vec<Effect>, purpose: &Purpose) -> Vec<Step> {
+    let mut previous = None;
+    let link = |effect: Effect| {
+        let after = previous.replace(effect.id()).into_iter().collect();
+        make_step(effect, purpose.clone(), after)
+    };
+    effects.into_iter().map(link).collect()
+}
+
+fn make_step(effect: Effect, purpose: Purpose, after: Vec<String>) -> Step {
+    let risk = if matches!(effect, Effect::Switch { .. }) { Risk::Interrupts } else { Risk::None };
     Step { id: effect.id(), effect, purpose, by: "restore", risk, after }
 }

@@ -216,6 +216,7 @@ fn plan_restart_of_data_holders(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, 
         let holds_data = view.probe.is_some_and(|p| p.datastore) && view.is_provisioned(cx.cluster);
         // A restart does not help if only this computer cannot reach the API server.
         if !holds_data
+            || view.find_member_address_change().is_some()
             || view.probe.is_some_and(|p| p.serves_api)
             || view.standing.is_gone()
             || view.machine.is_none_or(|m| m.skip)

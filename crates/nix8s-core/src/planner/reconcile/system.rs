@@ -113,11 +113,11 @@ fn explain_layout_change(view: &MachineView<'_>) -> Option<Reason> {
 
 /// Explains that a control plane keeps its address, because etcd identifies the member by that address.
 fn explain_address_change(cx: &Machines<'_>, view: &MachineView<'_>) -> Option<Reason> {
-    let (is, wanted) = view.find_address_change().filter(|_| view.is_control_plane_node())?;
-    let name = view.name.clone();
+    let (is, wanted) = view.find_member_address_change()?;
+    let (name, cluster) = (view.name.clone(), cx.cluster.name.to_string());
     Some(match cx.control_planes().count() {
-        1 => Reason::OnlyControlPlaneMoves { name, is, wanted },
-        _ => Reason::ControlPlaneMoves { name, is, wanted },
+        1 => Reason::OnlyControlPlaneMoves { name, is, wanted, cluster },
+        _ => Reason::ControlPlaneMoves { name, is, wanted, cluster },
     })
 }
 

@@ -268,6 +268,10 @@ impl History {
                     (history.renewed, history.renew) = (Some(at), false);
                 }
             }
+            // A failed health check must not return a machine to its old address.
+            Effect::Procedure { action: ProcedureAction::Record(record), .. } if record.renumbers => {
+                self.machines.values_mut().for_each(|history| history.good = None);
+            }
             Effect::Procedure { machine, action: ProcedureAction::RenewCertificates(_) } => {
                 let history = self.machine_mut(machine);
                 (history.renewed, history.renew) = (Some(at), false);

@@ -106,6 +106,7 @@ pub fn parse_script_output(text: &str) -> Result<Probe, UnexpectedOutput> {
             .and_then(|pem| Trust::from_pem(&pem))
             .is_some_and(|trust| trust.former),
         etcd: facts.parse_etcd_members(),
+        etcd_address: facts.lines("etcd-address").find_map(|line| line.trim_matches(['[', ']']).parse().ok()),
         etcd_id: facts.parse_etcd_id(),
         is_etcd_leader: facts.is_etcd_leader(),
         etcd_version: facts.parse_etcd_version(),

@@ -178,6 +178,11 @@ for f in "$root${db%/db}/cred/encryption-config.json" "$root/var/lib/nix8s/encry
   section secrets-key
   printf ' %s %s\n' $state "$(tr -d ' \n' <"$f" | grep -o '"secret":"[^"]*"' | sort | sha256sum)"
 done
+for f in "$root$db/etcd/config" "$manifests/etcd.yaml"; do
+  [ -r "$f" ] || continue
+  section etcd-address
+  sed -n 's|.*advertise-client-urls[:=] *https://\([^,]*\):2379.*| \1|p' "$f"
+done
 # k3s renames the file after it has migrated the data to etcd.
 [ ! -e "$root$db/state.db" ] || [ -e "$root$db/etcd/member" ] || [ -e "$root/var/lib/etcd/member" ] || section sqlite
 # server/ may exist only as a mount point, and `kubeadm reset` leaves its directories empty.

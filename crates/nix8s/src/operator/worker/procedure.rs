@@ -126,7 +126,7 @@ impl Runner<'_> {
         let (request, supplies) = match ticket.request.action {
             RequestedAction::Recover => (Request::Recover(restart), Supplies::default()),
             RequestedAction::Restore => (
-                Request::Restore { restart, other_cluster: ticket.request.other_cluster },
+                Request::Restore { restart, other_cluster: ticket.request.other_cluster, renumber: false },
                 procedures::open_restore_supplies(cx, cluster, ticket.backup_name().unwrap_or_default())?,
             ),
         };

@@ -89,7 +89,7 @@ impl<'a> Facts<'a> {
             return ChangeClass::Same;
         }
         // etcd refuses a member that returns with another address.
-        if view.find_address_change().is_some() && view.is_control_plane_node() {
+        if view.find_member_address_change().is_some() {
             return ChangeClass::Same;
         }
         // During an upgrade over several minor releases, some machines are ahead of the current step.

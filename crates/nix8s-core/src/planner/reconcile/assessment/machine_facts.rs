@@ -130,9 +130,7 @@ impl<'a> MachineFacts<'a> {
         let known =
             self.probe.zip(self.wanted).zip(self.machine).filter(|_| self.find_layout_change().is_none());
         known
-            .map(|((probe, wanted), machine)| {
-                probe.survey_disks(wanted, &machine.disks, self.recorded_disks())
-            })
+            .map(|((probe, wanted), machine)| probe.survey_disks(wanted, machine, self.recorded_disks()))
             .unwrap_or_default()
     }
 
@@ -215,6 +213,20 @@ impl<'a> MachineFacts<'a> {
         let NodeState::Present(node) = self.node else { return None };
         let (is, wanted) = (node.ip?, self.machine?.ip?);
         (node.ready && is != wanted).then_some((is, wanted))
+    }
+
+    /// The present and the configured address of a control plane, if they differ. Its etcd has the address even if the API is gone.
+    pub fn find_member_address_change(&self) -> Option<(IpAddr, IpAddr)> {
+        match self.node {
+            NodeState::Unknown => {
+                let (is, wanted) =
+                    (self.probe.filter(|probe| probe.datastore)?.etcd_address?, self.machine?.ip?);
+                (is != wanted && self.joined_as_control_plane()).then_some((is, wanted))
+            }
+            NodeState::Present(_) | NodeState::Absent => {
+                self.find_address_change().filter(|_| self.is_control_plane_node())
+            }
+        }
     }
 
     /// Whether nix8s cordoned the machine's Node.

@@ -105,7 +105,7 @@ fn explain_silence(view: &MachineView<'_>, cx: &Machines<'_>) -> Reason {
     if let Some((at, wanted)) = view.find_address_change() {
         // For a control plane, the message explains how it can be moved.
         return match view.is_control_plane_node() {
-            true => Reason::ControlPlaneWorksElsewhere { name, at, wanted },
+            true => Reason::ControlPlaneWorksElsewhere { name, at, wanted, cluster },
             false => Reason::WorkerWorksElsewhere { name, at, wanted },
         };
     }
