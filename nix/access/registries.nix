@@ -14,32 +14,74 @@ let
   directory = "/run/nix8s/registries";
   hostsDirectory = "/etc/containerd/certs.d";
 
-  describe =
-    name: registry:
+  locateOrigin = name: "https://${if name == "docker.io" then "registry-1.docker.io" else name}";
+  listMirrors = registry: lib.toList (registry.mirror or [ ]);
+  parseUrl =
+    url:
     let
-      origin = "https://${if name == "docker.io" then "registry-1.docker.io" else name}";
-      url = lib.removeSuffix "/" (registry.mirror or origin);
-      parts = builtins.match "(https?://([^/]+))(/v2)?(/.*)?" url;
+      parts = builtins.match "(https?://([^/]+))(/v2)?(/.*)?" (lib.removeSuffix "/" url);
       server = builtins.elemAt parts 0;
       project = builtins.elemAt parts 3;
     in
     {
-      inherit name server;
+      inherit server;
       host = builtins.elemAt parts 1;
-      isMirror = registry ? mirror;
       hasProject = project != null;
       endpoint = "${server}/v2${toString project}";
-      username = registry.username or null;
-      passwordFile = "/var/lib/nix8s/secrets/registry-${lib.replaceStrings [ "*" ] [ "all" ] name}";
-      ca = lib.mapNullable (builtins.toFile "registry-ca.pem") (registry.ca or null);
     };
-  registries = lib.mapAttrsToList describe cluster.registries;
-  settings = pkgs.writeText "registries.json" (builtins.toJSON registries);
 
-  embedded = lib.optionalString config.nix8s.k3s.sharesAllImages ''[{ "*": {} }] + '';
+  # An entry without settings only names a registry for the embedded registry of k3s.
+  entries = lib.filterAttrs (
+    _: registry: listMirrors registry != [ ] || registry ? username || registry ? ca
+  ) cluster.registries;
+  addresses = lib.mapAttrs (
+    name: registry:
+    lib.unique (
+      map parseUrl (if listMirrors registry == [ ] then [ (locateOrigin name) ] else listMirrors registry)
+    )
+  ) entries;
+  describe =
+    name: address:
+    let
+      # The login and the CA of an entry belong to its first server, so that a public second mirror never gets the password.
+      owner = lib.findFirst (it: (builtins.head addresses.${it}).host == address.host) null (
+        [ name ] ++ builtins.attrNames entries
+      );
+      login = if owner == null then { } else entries.${owner};
+    in
+    address
+    // {
+      name = if owner == null then address.host else owner;
+      isMirror = listMirrors entries.${name} != [ ];
+      username = login.username or null;
+      passwordFile = "/var/lib/nix8s/secrets/registry-${
+        lib.replaceStrings [ "*" ] [ "all" ] (toString owner)
+      }";
+      ca = lib.mapNullable (builtins.toFile "registry-ca.pem") (login.ca or null);
+    };
+  # The servers of each entry, in the order in which containerd asks them.
+  servers = lib.mapAttrs (name: map (describe name)) addresses;
+  allServers = lib.concatLists (builtins.attrValues servers);
+  # A mirror may have an entry of its own for its login, and is still checked as a mirror.
+  isRepeated =
+    it: !it.isMirror && lib.any (other: other.isMirror && other.host == it.host) allServers;
+  settings = pkgs.writeText "registries.json" (
+    builtins.toJSON (builtins.filter (it: !isRepeated it) allServers)
+  );
+
+  # An empty entry would hide the mirrors of "*", through which the embedded registry shares that registry's images anyway.
+  isListed = name: registry: if entries ? ${name} then registry ? mirror else !(entries ? "*");
+  mirrors =
+    lib.optionalAttrs config.nix8s.k3s.sharesAllImages { "*" = { }; }
+    // lib.mapAttrs (
+      name: registry:
+      lib.optionalAttrs (listMirrors registry != [ ]) {
+        endpoint = map (it: it.endpoint) servers.${name};
+      }
+    ) (lib.filterAttrs isListed cluster.registries);
   # A JSON string is also a string of YAML and of TOML.
   forK3s = ''
-    { mirrors: (${embedded}map(select(.isMirror) | { (.name): { endpoint: [.endpoint] } }) | add // {}),
+    { mirrors: ${builtins.toJSON mirrors},
       configs: (reduce .[] as $it ({}; .[$it.host] += ({ auth: $it | select(.username) | { username, password } } // {})
         + ({ tls: { ca_file: ($it.ca | values) } } // {}))) }
   '';
@@ -55,7 +97,7 @@ let
   '';
   file = "${directory}/${if distribution == "k3s" then "registries.yaml" else "containerd.toml"}";
 
-  # Prints the registries with their passwords, one on each line.
+  # Prints the servers with their passwords, one on each line.
   listWithPasswords = ''
     jq --compact-output '.[]' ${settings} | while read -r registry; do
       password=$(jq --raw-output .passwordFile <<<"$registry")
@@ -83,23 +125,22 @@ let
       } >${file}
   '';
 
-  writeHosts = registry: {
-    name = "containerd/certs.d/${
-      if registry.name == "*" then "_default" else registry.name
-    }/hosts.toml";
-    value.text = lib.concatLines (
-      [
-        "[host.${builtins.toJSON registry.endpoint}]"
-        ''capabilities = ["pull", "resolve"]''
-      ]
-      ++ lib.optional registry.hasProject "override_path = true"
-      ++ lib.optional (registry.ca != null) ''ca = "${registry.ca}"''
-    );
+  formatHost =
+    it:
+    [
+      "[host.${builtins.toJSON it.endpoint}]"
+      ''capabilities = ["pull", "resolve"]''
+    ]
+    ++ lib.optional it.hasProject "override_path = true"
+    ++ lib.optional (it.ca != null) ''ca = "${it.ca}"'';
+  writeHosts = name: hosts: {
+    name = "containerd/certs.d/${if name == "*" then "_default" else name}/hosts.toml";
+    value.text = lib.concatLines (lib.concatMap formatHost hosts);
   };
   service = if distribution == "kubeadm" then "containerd" else distribution;
 in
 {
-  config = lib.mkIf (registries != [ ] && node.role != "none") (
+  config = lib.mkIf (cluster.registries != { } && node.role != "none") (
     lib.mkMerge [
       {
         systemd.services.${service}.serviceConfig.ExecStartPre = [ writeSettings ];
@@ -113,7 +154,7 @@ in
         nix8s.k3s.settings.private-registry = needed file;
       })
       (lib.mkIf (distribution != "k3s") {
-        environment.etc = lib.listToAttrs (map writeHosts registries);
+        environment.etc = lib.mapAttrs' writeHosts servers;
       })
       # NixOS checks containerd's configuration before the imported file exists. Unlike a plain path, a glob may match nothing.
       (lib.mkIf (distribution == "kubeadm") {

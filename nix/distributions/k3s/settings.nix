@@ -98,7 +98,9 @@ in
     default =
       isOn "embedded-registry"
       && !isOn "disable-default-registry-endpoint"
-      && !lib.any (registry: registry ? mirror) (builtins.attrValues cluster.registries);
+      && !lib.any (registry: registry == { } || registry ? mirror) (
+        builtins.attrValues cluster.registries
+      );
     example = true;
     description = "Whether the embedded registry of k3s gets a mirror entry for all registries.";
   };

@@ -73,6 +73,23 @@ in
       (config "kubeadm" { cluster = access; })
       .environment.etc."containerd/certs.d/docker.io/hosts.toml".text
       "[host.\"https://mirror.example.com/v2/hub\"]\ncapabilities = [\"pull\", \"resolve\"]\noverride_path = true";
+  "containerd asks several mirrors in order, and an empty entry hides no mirror" =
+    let
+      cluster.registries = {
+        "*".mirror = [
+          "https://b.example.com"
+          "https://a.example.com"
+        ];
+        "quay.io" = { };
+      };
+      inherit ((config "kubeadm" { inherit cluster; }).environment) etc;
+    in
+    all [
+      (t.contains etc."containerd/certs.d/_default/hosts.toml".text
+        "\"resolve\"]\n[host.\"https://a.example.com/v2\"]"
+      )
+      (t.equal (etc ? "containerd/certs.d/quay.io/hosts.toml") false)
+    ];
   "the pause image follows imageRepository" = t.contains (builtins.head
     (config "kubeadm" { cluster.kubeadm.config.imageRepository = "mirror.example.com/k8s"; })
     .nix8s.images.names

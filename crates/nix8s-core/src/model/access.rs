@@ -18,7 +18,7 @@ pub struct ImageAccess {
 /// An entry of `registries`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct Registry {
-    /// The URL of the mirror.
+    /// The URL of the first mirror, to which the login and the CA belong.
     pub mirror: Option<String>,
     /// The user name, and the password with unresolved references to secrets.
     pub login: Option<(String, String)>,

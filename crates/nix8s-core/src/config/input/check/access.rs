@@ -5,7 +5,9 @@ use std::collections::BTreeMap;
 use super::content::check_required_key;
 use super::context::CheckContext;
 use super::passed_keys::check_audit_rules;
+use crate::config::input::fleet::access::has_settings;
 use crate::config::input::fleet::access::list_registries;
+use crate::config::input::fleet::access::read_first_mirror;
 use crate::config::input::get;
 use crate::value::images::split_mirror_url;
 use crate::value::syntax::code;
@@ -13,6 +15,7 @@ use crate::value::syntax::report::Path;
 use crate::value::syntax::report::Problem;
 use crate::value::syntax::report::Report;
 use crate::value::syntax::tree::Tree;
+use crate::value::syntax::tree::Value;
 
 /// Checks the proxy, registry, OIDC and audit settings.
 pub fn check_access(cx: &CheckContext<'_>, report: &mut Report) {
@@ -38,10 +41,20 @@ fn check_registries(cx: &CheckContext<'_>, report: &mut Report) {
     for entry in list_registries(cx.tree) {
         let (tree, path) = (&entry.tree, &above.key(&entry.key));
         require_username_and_password(Some(tree), path, report);
-        if &*entry.key == "*" || ["username", "password", "ca"].iter().all(|key| tree.get(key).is_none()) {
-            check_required_key(Some(tree), "mirror", path, report);
+        if tree.value == Value::Null {
+            let message = "has no value, so nix8s ignores the entry".to_owned();
+            let help =
+                Some("set a mirror or a login, or write {} for the embedded registry of k3s".to_owned());
+            report.add_warning(Problem { code: code::NO_EFFECT, span: entry.key_span, path, message, help });
         }
-        let mirror = get::text(tree, &["mirror"]);
+        if !has_settings(tree) {
+            continue;
+        }
+        let mirror = read_first_mirror(tree);
+        if &*entry.key == "*" && mirror.is_none() {
+            let message = "has no mirror".to_owned();
+            report.add_error(Problem { code: code::MISSING, span: tree.span, path, message, help: None });
+        }
         let host = mirror.as_deref().map_or(&*entry.key, |mirror| split_mirror_url(mirror).0).to_owned();
         let login = ["username", "password", "ca"].map(|key| get::text(tree, &[key]));
         let (first, first_login) = logins.entry(host.clone()).or_insert_with(|| (&entry.key, login.clone()));

@@ -9,13 +9,13 @@ use crate::model::setting::key_with_default;
 pub const REGISTRY: Kind = Kind::Table(&[&[
     key(
         "mirror",
-        Kind::Text(&form::SERVER),
-        "The server from which containerd pulls this registry's images. The address may end with a project, such as `/dockerhub`.",
+        Kind::Either(&[Kind::Text(&form::SERVER), Kind::List(&Kind::Text(&form::SERVER))]),
+        "The server from which containerd pulls this registry's images, or several servers, which containerd asks in order. An address may end with a project, such as `/dockerhub`.",
     ),
     key(
         "username",
         Kind::Text(&form::LOGIN),
-        "The user name for the mirror, or for the registry itself if there is no mirror.",
+        "The user name for the first mirror, or for the registry itself if there is no mirror.",
     ),
     key(
         "password",
