@@ -40,6 +40,22 @@ let
       map parseUrl (if listMirrors registry == [ ] then [ (locateOrigin name) ] else listMirrors registry)
     )
   ) entries;
+  # For "*", the registry of the distribution's own images represents all registries.
+  ownRegistry =
+    {
+      k3s = "docker.io";
+      kubeadm = "registry.k8s.io";
+      k0s = "quay.io";
+    }
+    .${distribution};
+  listFallbacks =
+    name: address:
+    map (it: { inherit (it) server ca; }) (
+      builtins.filter (it: it.server != address.server) servers.${name}
+    )
+    ++ lib.optional (distribution != "k3s" || config.nix8s.k3s.asksOriginalRegistry) {
+      server = locateOrigin (if name == "*" then ownRegistry else name);
+    };
   describe =
     name: address:
     let
@@ -47,12 +63,14 @@ let
       owner = lib.findFirst (it: (builtins.head addresses.${it}).host == address.host) null (
         [ name ] ++ builtins.attrNames entries
       );
+      isMirror = listMirrors entries.${name} != [ ];
       login = if owner == null then { } else entries.${owner};
     in
     address
     // {
       name = if owner == null then address.host else owner;
-      isMirror = listMirrors entries.${name} != [ ];
+      inherit isMirror;
+      fallbacks = lib.optionals isMirror (listFallbacks name address);
       username = login.username or null;
       passwordFile = "/var/lib/nix8s/secrets/registry-${
         lib.replaceStrings [ "*" ] [ "all" ] (toString owner)

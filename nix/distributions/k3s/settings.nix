@@ -89,6 +89,15 @@ in
     description = "Settings of k3s by the names in its configuration file. Lists of several modules add up.";
   };
 
+  options.nix8s.k3s.asksOriginalRegistry = lib.mkOption {
+    internal = true;
+    readOnly = true;
+    type = types.bool;
+    default = !isOn "disable-default-registry-endpoint";
+    example = false;
+    description = "Whether containerd asks the original registry after its mirrors.";
+  };
+
   options.nix8s.k3s.sharesAllImages = lib.mkOption {
     internal = true;
     readOnly = true;

@@ -43,6 +43,7 @@ mod power;
 mod procedures;
 mod project;
 mod recover;
+mod registries;
 mod rehearse;
 mod remote_build;
 mod report;
