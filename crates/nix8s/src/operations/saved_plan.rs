@@ -2,6 +2,8 @@
 
 use std::collections::BTreeMap;
 use std::fs;
+use std::io;
+use std::io::Read;
 use std::path::Path;
 
 use jiff::Timestamp;
@@ -9,11 +11,13 @@ use nix8s_core::model::Cluster;
 use nix8s_core::model::ClusterName;
 use nix8s_core::model::Fleet;
 use nix8s_core::model::TerraformFiles;
+use nix8s_core::model::setting::file::FILE_BYTES_MAX;
 use nix8s_core::planner::saved_plan;
 use nix8s_core::planner::saved_plan::SavedCluster;
 use nix8s_core::planner::saved_plan::SavedPlan;
 use nix8s_core::secret::procedure::quote_for_shell;
 use nix8s_core::value::List;
+use nix8s_core::value::syntax::text::decode_lossy;
 
 use crate::computer::user_file;
 use crate::context::Cx;
@@ -30,6 +34,9 @@ const PLAN_AGAIN: &str = "Save a new plan with `nix8s plan --out FILE`, and revi
 
 /// How many differences are listed before the rest is only counted.
 const DIFFERENCES_MAX: usize = 20;
+
+/// Enough of a file to see whether it begins as a JSON object.
+const HEAD_BYTES: u64 = 4096;
 
 /// The digests of a cluster's current configuration.
 pub fn digest_configuration(cx: &Cx<'_>, cluster: &Cluster) -> Result<BTreeMap<String, String>, CliError> {
@@ -51,12 +58,23 @@ pub fn ensure_plan_may_be_written(path: &Path) -> Result<(), CliError> {
             format!("--out needs a file, and {} is not a file", path.display()),
         ));
     }
-    match fs::read(path) {
+    match read_plan_file(path) {
         Ok(there) if !there.is_empty() && !SavedPlan::is_plan_file(&there) => {
             Err(user_file::explain_existing_file(path))
         }
+        Err(error) if path.exists() => Err(user_file::explain_existing_file(path).because(error)),
         Ok(_) | Err(_) => Ok(()),
     }
+}
+
+/// Reads a file as far as it can be a saved plan, so that a disk image does not fill the memory.
+fn read_plan_file(path: &Path) -> io::Result<Vec<u8>> {
+    let (file, mut bytes) = (fs::File::open(path)?, Vec::new());
+    Read::take(&file, HEAD_BYTES).read_to_end(&mut bytes)?;
+    if decode_lossy(&bytes).trim_start().starts_with('{') {
+        file.take(FILE_BYTES_MAX).read_to_end(&mut bytes)?;
+    }
+    Ok(bytes)
 }
 
 /// Writes the file, and returns the command that applies the plan.
@@ -93,7 +111,7 @@ pub fn open_plan(
     let file = path.display();
     let refuse =
         |why: String| CliError::new(ErrorKind::SavedPlan, format!("{file} {}", escape_controls(&why)));
-    let bytes = fs::read(path).map_err(|error| {
+    let bytes = read_plan_file(path).map_err(|error| {
         CliError::new(ErrorKind::File, format!("could not read the saved plan {file}")).because(error)
     })?;
     let mut plan = SavedPlan::decode(&bytes).map_err(|error| refuse(error.to_string()).hint(PLAN_AGAIN))?;
@@ -145,4 +163,17 @@ pub fn explain_outdated_plan(cluster: &ClusterName, differences: &[String]) -> C
     CliError::new(ErrorKind::SavedPlan, format!("the saved plan of {cluster} is outdated"))
         .with_output(lines)
         .hint(PLAN_AGAIN)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_large_foreign_file_is_neither_read_nor_overwritten() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        file.as_file().set_len(3 << 30).unwrap();
+        assert_eq!(read_plan_file(file.path()).unwrap().len() as u64, HEAD_BYTES);
+        assert!(ensure_plan_may_be_written(file.path()).is_err());
+    }
 }
