@@ -172,7 +172,7 @@ pub(super) fn identify_step(step: &Step) -> StepId {
 }
 
 /// A digest for each key of a cluster's resolved configuration, which must be redacted. `groups` names the keys whose entries get a
-/// digest each. `policy` is left out: it approves steps, and does not change them.
+/// digest each. `policy` and `acknowledgedWarnings` are left out, because they change no step.
 pub fn digest_settings(configuration: &Value, groups: &[(&str, &str)]) -> BTreeMap<String, String> {
     let mut settings = Vec::new();
     for (key, value) in configuration.as_object().into_iter().flatten() {
@@ -184,7 +184,9 @@ pub fn digest_settings(configuration: &Value, groups: &[(&str, &str)]) -> BTreeM
         }
     }
     let mut digests: BTreeMap<String, String> = BTreeMap::new();
-    for (key, value) in settings.into_iter().filter(|(key, _)| key != "policy") {
+    for (key, value) in
+        settings.into_iter().filter(|(key, _)| key != "policy" && key != "acknowledgedWarnings")
+    {
         // A cluster and the whole project can have a key with the same name.
         let digest = digests.entry(key).or_default();
         *digest =
@@ -236,5 +238,16 @@ pub fn digest_sources<'s>(
         is_salted: salt.is_some(),
         digests: readable.map(digest_set).collect(),
         applied: inventories.iter().map(digest_inventory).collect(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_acknowledged_warning_outdates_no_plan() {
+        let configuration = serde_json::json!({ "shared": { "acknowledgedWarnings": ["N8S-0104"] } });
+        assert!(digest_settings(&configuration, &[("shared", "")]).is_empty());
     }
 }
