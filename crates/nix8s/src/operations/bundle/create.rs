@@ -27,6 +27,7 @@ use crate::context::state_dir;
 use crate::context::systems;
 use crate::context::systems::Purpose;
 use crate::context::systems::explain_file_error;
+use crate::context::systems::generated;
 use crate::error::CliError;
 use crate::error::ErrorKind;
 use crate::operations::images;
@@ -71,6 +72,7 @@ pub fn create_bundle(cx: &Cx<'_>, cluster: &Cluster, bundle: &Path) -> Result<Ma
         version: VERSION,
         cluster: cluster.name.clone(),
         kubernetes: cluster.version.to_string(),
+        inputs: generated::read_lock(cx, cluster)?.as_deref().map(generated::describe_lock),
         systems: cluster.machines.values().filter(|machine| !machine.skip).count(),
         store_paths,
         charts: digest_charts(&charts)

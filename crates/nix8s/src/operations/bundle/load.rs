@@ -24,6 +24,7 @@ use crate::computer::user_file;
 use crate::context::Cx;
 use crate::context::state_dir;
 use crate::context::systems::explain_file_error;
+use crate::context::systems::generated;
 use crate::context::vault::references::Resolver;
 use crate::error::CliError;
 use crate::error::ErrorKind;
@@ -32,6 +33,10 @@ use crate::operations::objects::locate_chart_cache;
 /// Loads a bundle. Loading the same bundle again changes nothing.
 pub fn load_bundle(cx: &Cx<'_>, cluster: &Cluster, bundle: &Path) -> Result<Manifest, CliError> {
     let manifest = read_manifest(cluster, bundle)?;
+    let locked = generated::read_lock(cx, cluster)?.as_deref().map(generated::describe_lock);
+    if let Some(warning) = compare_inputs(manifest.inputs.as_deref(), locked.as_deref()) {
+        cx.out.print_warning(&warning);
+    }
     let mirrors = assign_mirrors(cluster, &manifest.images)?;
     // This comes before the long uploads, because a multi-user Nix refuses the systems of a user that it does not trust.
     cx.out.print_message(&format!("Importing {} store paths.", manifest.store_paths.len()));
@@ -67,6 +72,17 @@ pub fn load_bundle(cx: &Cx<'_>, cluster: &Cluster, bundle: &Path) -> Result<Mani
         fs::read_dir(&roots).map_err(explain)?.flatten().filter(|entry| entry.path() != own_roots);
     previous.try_for_each(|entry| fs::remove_dir_all(entry.path())).map_err(explain)?;
     Ok(manifest)
+}
+
+/// Returns a warning if the project's systems need other inputs than the bundle has.
+fn compare_inputs(bundled: Option<&str>, locked: Option<&str>) -> Option<String> {
+    let (bundled, locked) = (bundled?, locked.unwrap_or("nothing"));
+    (bundled != locked).then(|| {
+        format!(
+            "the bundle has {bundled}, but the project pins {locked}, so `apply` would need internet access. \
+             Use the nix8s.lock from which the bundle was created, or create a new bundle."
+        )
+    })
 }
 
 /// Adds garbage collector roots for the bundle's store paths, which could not be downloaded again, and returns their directory.
@@ -132,4 +148,16 @@ fn copy_chart(from: &Path, sha256: &str, to: &Path) -> Result<(), CliError> {
     fs::create_dir_all(directory)
         .map_err(|error| explain_file_error(format!("could not create {}", directory.display()), error))?;
     user_file::replace_file(to, &archive)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_bundle_of_another_lock_file_is_reported() {
+        assert!(compare_inputs(Some("nixpkgs a"), Some("nixpkgs b")).is_some());
+        assert_eq!(compare_inputs(Some("nixpkgs a"), Some("nixpkgs a")), None);
+        assert_eq!(compare_inputs(None, Some("nixpkgs a")), None, "earlier bundles record no inputs");
+    }
 }

@@ -40,6 +40,9 @@ pub struct Manifest {
     pub cluster: ClusterName,
     /// The configured Kubernetes version.
     pub kubernetes: String,
+    /// The revisions in `nix8s.lock`, if the project has that file.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    inputs: Option<String>,
     /// The number of machines whose systems the bundle has.
     pub systems: usize,
     /// The systems, the inputs of their flake, and the tools that build the systems.
