@@ -9,6 +9,7 @@ use nix8s_core::model::MachineName;
 use nix8s_core::model::StorePath;
 use nix8s_core::model::evaluation::difference::Contents;
 use nix8s_core::model::evaluation::origin::Origin;
+use nix8s_core::value::digest;
 use serde::Deserialize;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -24,6 +25,9 @@ const EVALUATIONS_MAX: usize = 4;
 
 /// How many flake states the index keeps. An upgrade over several releases evaluates two Kubernetes versions of the same flake.
 const STATES_MAX: usize = 2;
+
+/// The beginning of the index. Its first field is the SHA-256 of the text after that field, which earlier builds ignore.
+const CHECKSUM_PREFIX: &str = "{\"sha256\":\"";
 
 /// One evaluation of one machine.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -107,16 +111,21 @@ impl IndexEntry {
         let origin = serde_json::to_vec(&evaluation.origin).expect("an origin is plain data");
         Self {
             system: evaluation.system.clone(),
-            origin: nix8s_core::value::digest::short_sha256(&origin),
+            origin: digest::short_sha256(&origin),
             is_from_machine: evaluation.is_from_machine,
         }
     }
 }
 
 impl Index {
-    /// Reads the index. A file of another version of nix8s counts as empty.
+    /// Reads the index. A damaged file, or a file of another version of nix8s, counts as empty.
     pub fn read(state: &Path) -> Self {
-        read_json(&state.join(layout::EVALUATED))
+        let text = std::fs::read_to_string(state.join(layout::EVALUATED)).unwrap_or_default();
+        let parts = text.strip_prefix(CHECKSUM_PREFIX).and_then(|rest| rest.split_once("\","));
+        if parts.is_some_and(|(checksum, fields)| digest::sha256(fields.as_bytes()) != checksum) {
+            return Self::default();
+        }
+        serde_json::from_str(&text).unwrap_or_default()
     }
 
     /// The systems of the flake with this digest.
@@ -131,7 +140,13 @@ impl Index {
 
     /// Replaces the index.
     pub fn write(&self, state: &Path) {
-        write_json(&state.join(layout::EVALUATED), self);
+        let json = serde_json::to_string(self).expect("the cache is plain data");
+        let fields = json.strip_prefix('{').expect("the index is an object");
+        let text = format!("{CHECKSUM_PREFIX}{}\",{fields}", digest::sha256(fields.as_bytes()));
+        let _ = file::replace_private_files(
+            &[(state.join(layout::EVALUATED), text.as_bytes())],
+            Durability::PageCache,
+        );
     }
 }
 
@@ -142,4 +157,20 @@ fn read_json<T: DeserializeOwned + Default>(path: &Path) -> T {
 fn write_json(path: &Path, value: &impl Serialize) {
     let bytes = serde_json::to_vec(value).expect("the cache is plain data");
     let _ = file::replace_private_files(&[(path.to_owned(), &bytes)], Durability::PageCache);
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_changed_index_counts_as_empty() {
+        let (state, mut index) = (tempfile::tempdir().unwrap(), Index::default());
+        index.select_state("flake");
+        index.write(state.path());
+        assert_eq!(Index::read(state.path()), index);
+        let path = state.path().join(layout::EVALUATED);
+        std::fs::write(&path, std::fs::read_to_string(&path).unwrap().replace("flake", "flaky")).unwrap();
+        assert_eq!(Index::read(state.path()), Index::default());
+    }
 }
