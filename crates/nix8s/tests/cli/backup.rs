@@ -156,3 +156,9 @@ fn no_cluster_is_started_while_its_backups_cannot_be_listed() {
         refused.all()
     );
 }
+
+#[test]
+fn a_backup_in_the_place_of_the_cluster_leads_to_the_flag() {
+    let ran = crate::project::Project::new(SMALL).run(&["backup", "show", "newest", "--simulate"]);
+    assert!(ran.code != 0 && ran.stderr.contains("`--from`"), "{}", ran.all());
+}

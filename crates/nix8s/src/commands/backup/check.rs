@@ -6,7 +6,6 @@ use super::ClusterArgument;
 use crate::backups;
 use crate::cluster::OpenCluster;
 use crate::context::Cx;
-use crate::context::project;
 use crate::error::CliError;
 use crate::error::Exit;
 use crate::json::backups::BackupCheckOutput;
@@ -34,7 +33,7 @@ pub struct CheckArgs {
 /// Checks a backup.
 pub fn run(cx: &Cx<'_>, args: &CheckArgs) -> Result<Exit, CliError> {
     let CheckArgs { of, from } = args;
-    let cluster = project::select_cluster(&project::load_fleet(cx)?, of.cluster.as_deref())?;
+    let cluster = of.select_cluster(cx)?;
     OpenCluster::open(cx, &cluster)?.import_latest_record()?;
     let BackupCheck { at, name, keys } = backups::check_backup(cx, &cluster, from)?;
     match cx.out.format {

@@ -5,10 +5,14 @@ mod list;
 mod now;
 mod show;
 
+use std::sync::Arc;
+
 use clap_complete::engine::ArgValueCandidates;
+use nix8s_core::model::Cluster;
 
 use crate::context::Cx;
 use crate::context::complete;
+use crate::context::project;
 use crate::error::CliError;
 use crate::error::Exit;
 
@@ -44,6 +48,19 @@ struct ClusterArgument {
     /// The cluster; optional if there is only one cluster
     #[arg(add = ArgValueCandidates::new(complete::list_clusters))]
     cluster: Option<String>,
+}
+
+impl ClusterArgument {
+    /// Selects the cluster for a command with `--from`, whose value users tend to write in the place of the cluster.
+    fn select_cluster(&self, cx: &Cx<'_>) -> Result<Arc<Cluster>, CliError> {
+        let name = self.cluster.as_deref();
+        project::select_cluster(&project::load_fleet(cx)?, name).map_err(|error| {
+            match name.is_some_and(|name| name == "newest" || name.contains(['.', '/'])) {
+                true => error.hint("To select a backup, write `--from` before its name."),
+                false => error,
+            }
+        })
+    }
 }
 
 /// Runs a subcommand of `nix8s backup`.

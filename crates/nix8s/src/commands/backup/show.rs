@@ -5,7 +5,6 @@ use nix8s_core::config::export::yaml;
 use super::ClusterArgument;
 use crate::backups;
 use crate::context::Cx;
-use crate::context::project;
 use crate::error::CliError;
 use crate::error::Exit;
 use crate::json::backups::BackupShowOutput;
@@ -32,7 +31,7 @@ pub struct ShowArgs {
 /// Prints the content of a backup.
 pub fn run(cx: &Cx<'_>, args: &ShowArgs) -> Result<Exit, CliError> {
     let ShowArgs { of, from } = args;
-    let cluster = project::select_cluster(&project::load_fleet(cx)?, of.cluster.as_deref())?;
+    let cluster = of.select_cluster(cx)?;
     let opened = backups::open_backup(cx, &cluster, from, backups::read_last_backup(cx, &cluster)?.as_ref())?;
     let (held, manifest) = (&opened.held, &opened.held.manifest);
     if cx.out.format == Format::Json {
