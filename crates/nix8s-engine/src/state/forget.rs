@@ -12,7 +12,7 @@ use super::layout;
 /// Files that are not about the cluster's history, and stay: the kind of state, the lock, accepted host keys (without
 /// them, the machines could not be identified), programs that still run on this computer, simulated machines, and the only
 /// record of virtual machines that cost money.
-const KEPT_ENTRIES: [&str; 10] = [
+const KEPT_ENTRIES: [&str; 11] = [
     layout::HANDOVER,
     layout::KIND,
     layout::LOCK,
@@ -20,6 +20,7 @@ const KEPT_ENTRIES: [&str; 10] = [
     layout::HOST_KEYS,
     layout::RUNNING,
     layout::WORLD,
+    layout::SIMULATED_MEMBERS,
     layout::CREATED_MACHINES,
     layout::REPORTED_ADDRESSES,
     layout::TERRAFORM,
@@ -101,6 +102,7 @@ mod tests {
             fs::write(state.root().join(name), text).unwrap();
         }
         fs::create_dir_all(state.root().join("nodes/w1")).unwrap();
+        fs::create_dir(state.root().join(layout::SIMULATED_MEMBERS)).unwrap();
         let goes = ["nodes", "overview.json", "zebra", "events.jsonl"];
         assert_eq!(list_entries_to_move(&state).unwrap(), goes);
         let aside = base.path().join("aside");
@@ -117,6 +119,6 @@ mod tests {
             .unwrap()
             .map(|entry| entry.unwrap().file_name().into_string().unwrap())
             .collect();
-        assert_eq!(stays.into_iter().collect::<Vec<_>>(), ["kind", "known_hosts", "lock"]);
+        assert_eq!(stays.into_iter().collect::<Vec<_>>(), ["kind", "known_hosts", "lock", "members"]);
     }
 }

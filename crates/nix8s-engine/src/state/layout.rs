@@ -14,6 +14,8 @@ pub const LAST_OBSERVATION: &str = "last-look.json";
 pub const KIND: &str = "kind";
 /// The simulated machines.
 pub const WORLD: &str = "world.jsonl";
+/// The configuration files of the machines that were added in a simulation.
+pub const SIMULATED_MEMBERS: &str = "members";
 /// The lock, with its owner.
 pub const LOCK: &str = "lock";
 /// The name of this state directory in the Lease that says who changes the cluster.

@@ -14,7 +14,6 @@ use nix8s_engine::state::layout;
 
 use crate::context::Cx;
 use crate::context::project;
-use crate::context::simulated_members::SIMULATED_MEMBERS;
 use crate::context::sources;
 use crate::context::state_dir;
 use crate::error::CliError;
@@ -36,7 +35,7 @@ pub fn render_member_file(cx: &Cx<'_>, file: &MemberFile<'_>) -> Result<Rendered
     if cx.global.simulate {
         let state =
             state_dir::find_state_base(cx.global)?.join(StateKind::Simulated.directory_name(file.cluster));
-        let path = state.join(SIMULATED_MEMBERS).join(format!("{}.yaml", file.member));
+        let path = state.join(layout::SIMULATED_MEMBERS).join(format!("{}.yaml", file.member));
         let advice = "The machine exists only in this simulation, and your configuration is unchanged.";
         return Ok(RenderedFile { path, text: file.render_yaml(), advice: Some(advice.to_owned()) });
     }

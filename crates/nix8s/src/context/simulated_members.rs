@@ -7,14 +7,12 @@ use nix8s_core::config::input::DocumentPart;
 use nix8s_core::config::input::Source;
 use nix8s_core::config::input::load_written_document;
 use nix8s_engine::state::dir::StateKind;
+use nix8s_engine::state::layout::SIMULATED_MEMBERS;
 
 use crate::context::Cx;
 use crate::context::state_dir;
 use crate::error::CliError;
 use crate::error::ErrorKind;
-
-/// The directory of the added machines' files, in the state of a simulated cluster.
-pub const SIMULATED_MEMBERS: &str = "members";
 
 /// Adds the machines that were approved in a simulation, for the clusters that are still configured.
 pub fn add_simulated_members(cx: &Cx<'_>, mut sources: Vec<Source>) -> Result<Vec<Source>, CliError> {
