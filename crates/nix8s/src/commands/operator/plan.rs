@@ -66,6 +66,10 @@ fn render_cluster(cluster: &KubernetesCluster, paint: Paint) -> String {
         }
     }
     out.push('\n');
+    let pause = status.conditions.iter().find(|it| it.kind == "Paused" && !it.message.is_empty());
+    if let Some(pause) = pause {
+        let _ = writeln!(out, "  {}: {}", escape_controls(&pause.reason), escape_controls(&pause.message));
+    }
     let plan = status.plan.clone().unwrap_or_default();
     // Other messages repeat the plan.
     let ready = status.conditions.iter().find(|it| it.kind == "Ready" && !it.message.is_empty());
@@ -123,5 +127,16 @@ mod tests {
           approve all of these
             kubectl annotate --overwrite --namespace edge kubernetescluster prod nix8s.io/approve=remove/w3
         ");
+    }
+
+    #[test]
+    fn a_plan_names_a_pause() {
+        let pause = json!({
+            "type": "Paused", "status": "True", "reason": "Paused", "message": "Nothing is changed.",
+            "lastTransitionTime": "2026-01-05T08:00:00Z", "observedGeneration": 1,
+        });
+        let cluster = json!({ "metadata": { "name": "prod", "namespace": "edge" }, "spec": {}, "status": { "conditions": [pause] } });
+        let text = render_cluster(&serde_json::from_value(cluster).unwrap(), Paint::PLAIN);
+        assert!(text.contains("Paused: Nothing is changed."), "{text}");
     }
 }
