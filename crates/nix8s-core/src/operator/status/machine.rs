@@ -59,6 +59,7 @@ pub fn build_machine_status(
     let found = match &observation.seen.reach {
         SshReachability::Answered => {
             status.discoverable = true;
+            status.host_key = None;
             finding(Truth::True, "Answers", "")
         }
         SshReachability::WrongKey { fingerprint } => {
@@ -253,5 +254,17 @@ mod tests {
         let later = status(&released, "1", false);
         assert!(!later.has_configuration);
         assert!(status(&later, "2", false).has_configuration);
+    }
+
+    #[test]
+    fn the_unknown_host_key_is_cleared_when_the_machine_answers() {
+        let unknown = after(
+            &Machine::default(),
+            SshReachability::UnknownKey { fingerprint: "SHA256:a".to_owned() },
+            0,
+            0,
+        );
+        assert!(unknown.status.host_key.is_some());
+        assert_eq!(after(&unknown, SshReachability::Answered, 60, 60).status.host_key, None);
     }
 }
