@@ -58,9 +58,9 @@ fn has_vm(cluster: &Cluster) -> bool {
 }
 
 /// Hashes the files that Terraform reads in a directory and in its subdirectories, which contain modules.
-fn hash_terraform_files(dir: &Path) -> io::Result<String> {
+fn hash_terraform_files(root: &Path) -> io::Result<String> {
     let mut all = String::new();
-    let mut left = vec![dir.to_owned()];
+    let mut left = vec![root.to_owned()];
     while let Some(dir) = left.pop() {
         let mut entries: Vec<_> = std::fs::read_dir(&dir)?.collect::<Result<_, _>>()?;
         entries.sort_by_key(std::fs::DirEntry::file_name);
@@ -74,9 +74,11 @@ fn hash_terraform_files(dir: &Path) -> io::Result<String> {
             if entry.file_type()?.is_dir() && !name.starts_with('.') {
                 left.push(entry.path());
             } else if is_read {
+                let path = entry.path();
                 all.push_str(&format!(
-                    "{name} {}\n",
-                    digest::sha256_from_reader(std::fs::File::open(entry.path())?)?
+                    "{} {}\n",
+                    path.strip_prefix(root).unwrap_or(&path).display(),
+                    digest::sha256_from_reader(std::fs::File::open(&path)?)?
                 ));
             }
         }
@@ -104,6 +106,9 @@ mod tests {
             "nix8s does not ask again for that"
         );
         std::fs::write(at("modules/vm/main.tf"), "b").unwrap();
+        assert_ne!(hash_terraform_files(directory.path()).unwrap(), before);
+        let before = hash_terraform_files(directory.path()).unwrap();
+        std::fs::rename(at("modules/vm"), at("modules/server")).unwrap();
         assert_ne!(hash_terraform_files(directory.path()).unwrap(), before);
         assert!(hash_terraform_files(&at("nowhere")).is_err());
     }
