@@ -53,6 +53,9 @@ let
     let
       inherit (target.config.system) build;
       disks = map (disk: disk.device) (builtins.attrValues target.config.disko.devices.disk);
+      byErasure = lib.partition (disk: disk.destroy or true) (
+        builtins.attrValues target.config.disko.devices.disk
+      );
       machine = cluster.machines.${name};
       needs = import ../lib/needs.nix { inherit lib; } target;
       # Other disks are mounted when all drivers are available.
@@ -75,6 +78,8 @@ let
         IS_SIGNED = toString needs.isSigned;
         SKIPPED = toString (machine.skipHardwareChecks or [ ]);
         DISKS = toString disks;
+        ERASED = toString (map (disk: disk.device) byErasure.right);
+        KEPT = toString (map (disk: disk.device) byErasure.wrong);
         SYSTEM = "${build.toplevel}";
         DISKO = if disks == [ ] then "" else "${build.diskoScript}";
       }

@@ -61,9 +61,14 @@ done
 # fits.sh comes before this script.
 ensure_hardware_fits /sys
 
-say "This installs $NAME, and erases:"
-# shellcheck disable=SC2086
-lsblk -o PATH,SIZE,MODEL,FSTYPE,LABEL,MOUNTPOINTS $DISKS
+list_disks() {
+  [ -n "$2" ] || return 0
+  say "$1"
+  # shellcheck disable=SC2086
+  lsblk -o PATH,SIZE,MODEL,FSTYPE,LABEL,MOUNTPOINTS $2
+}
+list_disks "This installs $NAME, and erases:" "$ERASED"
+list_disks "These disks are not erased, and get the partitions and file systems that they lack:" "$KEPT"
 printf 'Type %s to go on: ' "$NAME"
 read -r answer
 [ "$answer" = "$NAME" ] || stop "$answer is not $NAME"
