@@ -28,6 +28,11 @@ pub struct DiskRule {
 }
 
 impl DiskRule {
+    /// Whether `maxGb` excludes every disk that can hold a system.
+    pub fn is_too_small(&self) -> bool {
+        self.max_gb.is_some_and(|max| max < SYSTEM_BYTES_MIN / 1_000_000_000)
+    }
+
     /// Whether the rule matches a disk.
     pub fn matches(&self, disk: &Disk) -> bool {
         let (details, gigabytes) = (&disk.details, disk.size / 1_000_000_000);

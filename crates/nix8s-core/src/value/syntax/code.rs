@@ -213,4 +213,6 @@ CLOUD_UNFIT "N8S-0128" "a setting cannot work in this cloud"
     "The setting would fail only after Terraform has created the servers, which the cloud provider bills for."
 RANGE_OUTSIDE_SUBNET "N8S-0129" "the DHCP range is outside of its subnet"
     "A machine with an address outside the subnet could not reach its gateway, so the boot server refuses to start."
+UNFIT_SYSTEM_DISK "N8S-0130" "the system disk cannot hold an installation"
+    "An installation writes a partition table, and needs a whole disk of at least 8 GB."
 }

@@ -2,6 +2,7 @@
 
 use super::super::fleet::member::Member;
 use super::super::get;
+use crate::model::DiskRule;
 use crate::value::syntax::code;
 use crate::value::syntax::report::Path;
 use crate::value::syntax::report::Problem;
@@ -12,6 +13,7 @@ use crate::value::syntax::tree::Tree;
 pub fn check_disk_layout(member: &Member<'_>, path: &Path<'_>, report: &mut Report) {
     let tree = &*member.settings.tree;
     let Some(install) = tree.get("install").filter(|_| member.settings.install) else { return };
+    check_system_disk(member, path, report);
     let mut say = |at: &[&str], message: &str, help: &str| {
         let Some(found) = tree.get_path(at) else { return };
         let path = format!("{}.{}", member.find_owner(path, &at[..1]).as_path(), at.join("."));
@@ -73,5 +75,56 @@ pub fn check_disk_layout(member: &Member<'_>, path: &Path<'_>, report: &mut Repo
     } else if size.as_bool() == Some(true) && !is_size("rootSize") {
         let help = "set install.rootSize, or the size of the partition here";
         say(&share, "install.rootSize leaves no space for this partition", help);
+    }
+}
+
+/// Warns of a system disk on which an installation would fail. A machine that is already installed is not affected.
+fn check_system_disk(member: &Member<'_>, path: &Path<'_>, report: &mut Report) {
+    let Some(disk) = member.settings.tree.get_path(&["install", "disks", "main"]) else { return };
+    let (message, help) = if member.settings.disks.rule.as_ref().is_some_and(DiskRule::is_too_small) {
+        (
+            "the rule matches no disk, because rules skip disks below 8 GB",
+            "raise maxGb, which is in gigabytes",
+        )
+    } else if disk.text().is_some_and(|device| is_partition(&device)) {
+        (
+            "is a partition, but an installation needs a whole disk",
+            "name a disk that may be erased completely",
+        )
+    } else {
+        return;
+    };
+    let path = format!("{}.install.disks.main", member.find_owner(path, &["install"]).as_path());
+    report.add_warning(Problem {
+        code: code::UNFIT_SYSTEM_DISK,
+        span: disk.span,
+        path: &Path::Printed(&path),
+        message: message.to_owned(),
+        help: Some(help.to_owned()),
+    });
+}
+
+/// Whether the kernel or udev gives such a name to a partition.
+fn is_partition(device: &str) -> bool {
+    let stem = device.trim_end_matches(|c: char| c.is_ascii_digit());
+    let begins_with = |prefixes: &[&str]| prefixes.iter().any(|prefix| stem.starts_with(*prefix));
+    let is_numbered_part = stem.ends_with("-part")
+        || begins_with(&["/dev/sd", "/dev/vd", "/dev/xvd"])
+        || (stem.ends_with('p') && begins_with(&["/dev/nvme", "/dev/mmcblk"]));
+    device.starts_with("/dev/disk/by-part") || (stem != device && is_numbered_part)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_partition_is_recognised_by_its_name() {
+        assert!(["/dev/sda1", "/dev/nvme0n1p2", "/dev/disk/by-partlabel/a"].into_iter().all(is_partition));
+        assert!(
+            !["/dev/sdp", "/dev/nvme0n1", "/dev/mmcblk0", "/dev/disk/by-id/ata-1"]
+                .into_iter()
+                .any(is_partition)
+        );
     }
 }
