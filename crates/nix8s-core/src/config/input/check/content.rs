@@ -136,9 +136,18 @@ fn check_charts(cx: &CheckContext<'_>, report: &mut Report) {
     }
     for entry in charts {
         check_ignored_fields(&entry.tree, &above.key("charts").key(&entry.key), report);
+        check_local_chart(&entry.tree, &above.key("charts").key(&entry.key), report);
     }
     let names: Vec<&str> = charts.iter().map(|entry| &*entry.key).collect();
     check_order(list_items_at(cx.tree, &["helm", "order"]), &names, &above.key("order"), report);
+}
+
+fn check_local_chart(chart: &Tree, path: &Path<'_>, report: &mut Report) {
+    let is_local = get::text(chart, &["chart"]).is_some_and(|name| name.starts_with(['.', '/']));
+    let Some(version) = chart.get("version").filter(|_| is_local) else { return };
+    let message = "has no effect: the version of a local chart is in its Chart.yaml".to_owned();
+    let (path, help) = (&path.key("version"), Some("remove version".to_owned()));
+    report.add_warning(Problem { code: code::NO_EFFECT, span: version.span, path, message, help });
 }
 
 fn check_manifests(cx: &CheckContext<'_>, report: &mut Report) {
