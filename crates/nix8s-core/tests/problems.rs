@@ -65,6 +65,7 @@ cases! {
     a_registry_has_any_number_of_mirrors
     a_partition_or_a_tiny_disk_is_no_system_disk
     a_local_chart_has_no_version
+    a_misspelt_acknowledged_path_is_a_warning
     errors_cannot_be_acknowledged
     machines_under_nodes_get_the_corrected_configuration
     a_disk_rule_with_impossible_sizes_is_refused

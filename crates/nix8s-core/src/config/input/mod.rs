@@ -115,6 +115,8 @@ fn load_with_check(
     let fleet = build::build_fleet(&document, &templates, &mut report);
     let files = check(&document, &templates, &mut report);
     let credentials = check::credential::collect_credentials(&document, &mut report);
+    report
+        .check_acknowledged_paths(document.get("acknowledgedWarnings").map(Tree::items).unwrap_or_default());
     let fleet = if report.is_clean() { Some(fleet) } else { None };
     Loaded { fleet, diagnostics: report.into_diagnostics(), credentials, files }
 }

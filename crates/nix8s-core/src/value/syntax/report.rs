@@ -8,6 +8,7 @@ use super::diagnostic::Diagnostic;
 use super::diagnostic::Place;
 use super::diagnostic::Severity;
 use super::tree::Span;
+use super::tree::Tree;
 use crate::value::redacted::MARK;
 use crate::value::redacted::word::is_secret;
 
@@ -36,6 +37,8 @@ pub struct Report {
     seen_codes: BTreeSet<(Span, &'static str)>,
     /// The entries of `acknowledgedWarnings`: a code, and optionally the path of a key.
     acknowledged: Vec<String>,
+    /// The entries of `acknowledged` that have covered a warning.
+    used_acknowledgements: BTreeSet<String>,
 }
 
 /// A problem to report.
@@ -208,7 +211,11 @@ impl Report {
                         .is_some_and(|rest| rest.is_empty() || rest.starts_with(['.', '[']))
             }
         };
-        if !self.invalid_values.iter().any(may_cause) && !self.acknowledged.iter().any(covers) {
+        let covering: Vec<String> =
+            self.acknowledged.iter().filter(|&entry| covers(entry)).cloned().collect();
+        if !covering.is_empty() {
+            self.used_acknowledgements.extend(covering);
+        } else if !self.invalid_values.iter().any(may_cause) {
             self.store_problem(Severity::Warning, problem);
         }
     }
@@ -219,6 +226,29 @@ impl Report {
             problem.severity == Severity::Error || !entries.iter().any(|entry| entry == problem.code)
         });
         self.acknowledged = entries;
+    }
+
+    /// Warns of each entry of `acknowledgedWarnings` whose path covers nothing, while its code is reported for another path. Other
+    /// unused entries may be for warnings that only some commands look for.
+    pub fn check_acknowledged_paths(&mut self, entries: &[Tree]) {
+        let list = Path::Root.key("acknowledgedWarnings");
+        let reported = self.kept.len();
+        for (index, entry) in entries.iter().enumerate() {
+            let text = entry.text().unwrap_or_default().into_owned();
+            let Some((code, _)) = text.split_once(' ') else { continue };
+            let Some((_, shown)) = self.kept[..reported].iter().find(|(_, it)| it.code == code) else {
+                continue;
+            };
+            if self.is_clean() && !self.used_acknowledgements.contains(&text) {
+                let message = "matches no warning".to_owned();
+                let help = Some(format!(
+                    "correct the path, or remove the entry: {code} is reported for {}",
+                    shown.path
+                ));
+                let (code, path) = (super::code::NO_EFFECT, &list.item(index));
+                self.add_warning(Problem { code, span: entry.span, path, message, help });
+            }
+        }
     }
 
     /// Whether there are no errors, so that the fleet is valid.
