@@ -56,6 +56,22 @@ pub fn find_previous_run<'r>(runs: &'r [EarlierRun], history: &History) -> Optio
     runs.iter().rev().find(|run| run.systems.iter().any(differs))
 }
 
+/// Whether another computer has changed a system of the run since then. The runs of that computer are not in the event log.
+pub fn is_changed_by_other_computer(events: &[Event], run: &EarlierRun) -> bool {
+    let mut history = History::default();
+    events.iter().any(|event| {
+        let is_later_import = event.at >= run.at && matches!(event.what, What::Imported { .. });
+        let before = is_later_import.then(|| list_proven_systems(&history));
+        history.apply(event);
+        before.is_some_and(|before| {
+            list_proven_systems(&history).iter().any(|(name, system)| {
+                before.get(name) != Some(system)
+                    && run.systems.get(name).is_some_and(|earlier| earlier != system)
+            })
+        })
+    })
+}
+
 /// Finds a machine whose disks were enrolled with another unlock method after the run. The initrd of that run could no longer open
 /// the disks.
 pub fn find_reenrolled_machine<'e>(events: &'e [Event], run: &EarlierRun) -> Option<&'e MachineName> {

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use nix8s_core::state::earlier_run::EarlierRun;
 use nix8s_core::state::earlier_run::find_previous_run;
 use nix8s_core::state::earlier_run::find_reenrolled_machine;
+use nix8s_core::state::earlier_run::is_changed_by_other_computer;
 use nix8s_core::state::earlier_run::list_earlier_runs;
 use nix8s_core::state::earlier_run::list_prepared_systems;
 use nix8s_core::state::event::Event;
@@ -71,6 +72,10 @@ pub fn choose_hold(cx: &Cx<'_>, locked: &LockedCluster, number: Option<u32>) -> 
             .hint("Restore the earlier configuration, and run `nix8s apply`."));
     }
     cx.out.print_message(&format!("Rolling back to run {} of {}.", run.number, format_date(run.at)));
+    if is_changed_by_other_computer(&events, run) {
+        cx.out.print_warning("another computer has changed systems since that run, and this rollback undoes those changes too. \
+             To return to a run of that computer, run `nix8s rollback` there.");
+    }
     let overview = overview::read(&**state).map_err(|error| state_dir::explain_io_error(state, error))?;
     let last_seen =
         overview.iter().filter(|_| history.hold.is_none()).flat_map(|overview| &overview.machines);

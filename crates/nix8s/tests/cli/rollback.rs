@@ -116,3 +116,16 @@ fn a_rollback_does_not_cross_a_change_of_the_unlock_method() {
     run_checked(&project, "apply --yes --simulate");
     assert!(run(&project, ROLLBACK).stderr.contains("disk unlock method"));
 }
+
+#[test]
+fn a_rollback_warns_that_it_undoes_the_run_of_a_colleague() {
+    let project = install_cluster("k3s", 1);
+    let colleague = crate::recover::copy_project(&project);
+    crate::team::change_computer(&colleague);
+    edit_configuration(&colleague, "server: { ", "server: { boot: { kernelParams: [one] }, ");
+    run_checked(&colleague, "apply --yes --simulate");
+    let world = "state/prod.sim/world.jsonl";
+    std::fs::copy(colleague.path().join(world), project.path().join(world)).unwrap();
+    let ran = run(&project, ROLLBACK);
+    assert!(ran.stderr.contains("another computer has changed systems"), "{}", ran.all());
+}
