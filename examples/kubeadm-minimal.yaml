@@ -18,7 +18,8 @@ nodes:
 clusters:
   dev-cluster:
     distribution: kubeadm
-    version: "1.29"
+    # cozystack-bootstrap uses 1.29, which Cozystack no longer supports.
+    version: "1.33"
 
     network:
       podCidr: 10.244.0.0/16
