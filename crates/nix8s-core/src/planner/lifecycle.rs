@@ -91,7 +91,7 @@ fn derive_stage(cx: &PlanContext<'_>, view: &MachineView<'_>, planned: &[EffectK
         | Situation::Adopt => Discovered,
         Situation::Unknown | Situation::Orphan | Situation::Join => {
             let joining = planned.contains(&EffectKind::Join) || planned.contains(&EffectKind::Init);
-            if joining { Joining } else { Provisioned }
+            if joining { Joining } else { derive_stage_without_node(view) }
         }
         Situation::NotReady if view.is_our_cordon() => Updating,
         Situation::Emptied | Situation::WithoutData | Situation::NotReady => Joined,
@@ -102,13 +102,24 @@ fn derive_stage(cx: &PlanContext<'_>, view: &MachineView<'_>, planned: &[EffectK
     }
 }
 
+/// The stage of an installed machine whose Node was not seen. A member stays a member while the API server does not answer.
+fn derive_stage_without_node(view: &MachineView<'_>) -> Stage {
+    if matches!(view.node, NodeState::Unknown) && view.history.joined.is_some() {
+        Joined
+    } else {
+        Provisioned
+    }
+}
+
 fn derive_unreachable_stage(cx: &PlanContext<'_>, view: &MachineView<'_>) -> Stage {
     let stale = view.history.silent_since.is_some_and(|since| cx.now >= since + STALE_AFTER);
     match (stale, view.node) {
         (true, _) if view.was_provisioned() => Stale,
         (_, NodeState::Present(node)) if node.ready => Ready,
         (_, NodeState::Present(_)) => Joined,
-        (_, NodeState::Unknown | NodeState::Absent) if view.was_provisioned() => Provisioned,
+        (_, NodeState::Unknown | NodeState::Absent) if view.was_provisioned() => {
+            derive_stage_without_node(view)
+        }
         (_, NodeState::Unknown | NodeState::Absent) => Pending,
     }
 }

@@ -66,3 +66,11 @@ fn a_cluster_without_a_record_fails_the_check() {
     assert_eq!(project.run(&["status", "prod", "--simulate", "--check"]).code, 0);
     assert_eq!(project.run(&["status", "--simulate", "--check"]).code, 1);
 }
+
+#[test]
+fn members_stay_members_while_the_api_is_down() {
+    let project = install_and_switch_off(&["cp1"]);
+    assert_ne!(project.run(&["apply", "--simulate", "--yes"]).code, 0);
+    let status = project.run(&["status", "--simulate"]).stdout;
+    assert!(status.contains("joined") && !status.contains("provisioned"), "{status}");
+}

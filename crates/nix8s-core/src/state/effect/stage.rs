@@ -20,7 +20,7 @@ pub enum Stage {
     Provisioned,
     /// It is joining the cluster.
     Joining,
-    /// It is a Node that is not Ready.
+    /// It is a Node that is not known to be Ready.
     Joined,
     /// It is a Node that is Ready, or a machine outside Kubernetes that runs what it should.
     Ready,
