@@ -49,7 +49,7 @@ pub fn print_failed_health_checks(machine: &Machine, asked: &HealthCheckRequest)
     if asked.switch.as_ref().is_some_and(|check| check.accept) {
         return activation::forget_switch(machine);
     }
-    let mut failed = run_checks_of_system(&machine.resolve_path(CHECKS));
+    let (mut failed, warnings) = run_checks_of_system(&machine.resolve_path(CHECKS));
     if asked.kubelet
         && !capture_output(Command::new("systemctl").arg("is-active").args(KUBELET_UNITS))
             .lines()
@@ -79,7 +79,7 @@ pub fn print_failed_health_checks(machine: &Machine, asked: &HealthCheckRequest)
             failed.insert(url.clone(), format!("it returned {status} instead of {expect}"));
         }
     }
-    let mut results = HealthCheckResults { failed, ..HealthCheckResults::default() };
+    let mut results = HealthCheckResults { failed, warnings, ..HealthCheckResults::default() };
     if let Some(check) = &asked.switch {
         activation::check_last_switch(machine, check, &mut results)?;
     }
@@ -90,11 +90,17 @@ pub fn print_failed_health_checks(machine: &Machine, asked: &HealthCheckRequest)
 /// The directory of the programs with which a system checks its own settings (`nix8s.healthChecks`).
 const CHECKS: &str = "/etc/nix8s/checks";
 
-/// Runs the programs in a directory. Returns the name of each program that has failed, with the last line of its output.
-fn run_checks_of_system(directory: &Path) -> BTreeMap<String, String> {
+/// Runs the programs in a directory. Returns the name of each program that has failed, with the last line of its output, and the
+/// warnings of the others.
+fn run_checks_of_system(directory: &Path) -> (BTreeMap<String, String>, Vec<String>) {
+    let mut warnings = Vec::new();
     let run_check = |entry: fs::DirEntry| {
         let cause = match Command::new(entry.path()).output() {
-            Ok(output) if output.status.success() => return None,
+            Ok(output) if output.status.success() => {
+                let text = String::from_utf8_lossy(&output.stdout);
+                warnings.extend(text.lines().filter(|line| line.starts_with("warning: ")).map(str::to_owned));
+                return None;
+            }
             Ok(output) => {
                 let output = if output.stdout.is_empty() { output.stderr } else { output.stdout };
                 String::from_utf8_lossy(&output).lines().last().unwrap_or("the check has failed").to_owned()
@@ -103,7 +109,8 @@ fn run_checks_of_system(directory: &Path) -> BTreeMap<String, String> {
         };
         Some((entry.file_name().to_string_lossy().into_owned(), cause))
     };
-    fs::read_dir(directory).into_iter().flatten().flatten().filter_map(run_check).collect()
+    let failed = fs::read_dir(directory).into_iter().flatten().flatten().filter_map(run_check).collect();
+    (failed, warnings)
 }
 
 fn capture_output(command: &mut Command) -> String {

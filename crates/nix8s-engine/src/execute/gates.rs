@@ -116,7 +116,7 @@ pub async fn wait_until_healthy(
             )
         })?;
         if matches!(last, Answer::Yes) {
-            return Ok(None);
+            return Ok(read_warnings(world, machine).await);
         }
     }
     match last {
@@ -166,7 +166,7 @@ pub(super) async fn wait_for_checks(
 /// machine's last switch waits to be accepted.
 async fn run_all_checks(world: &World, machine: &Machine) -> Result<(Answer, bool), BrokenSwitch> {
     // If the machine is unreachable, a NotReady Node says nothing about the machine's system.
-    let HealthCheckResults { failed, broken, is_unaccepted } =
+    let HealthCheckResults { failed, broken, is_unaccepted, warnings: _ } =
         match run_checks_on_machine(world, machine).await {
             Ok(results) => results,
             Err(why) => return Ok((Answer::NotAsked(why), false)),
@@ -189,6 +189,15 @@ async fn run_all_checks(world: &World, machine: &Machine) -> Result<(Answer, boo
         }
     };
     Ok((answer, is_unaccepted))
+}
+
+/// The warnings of a machine whose checks have passed. Only the check of the registries has any.
+async fn read_warnings(world: &World, machine: &Machine) -> Option<String> {
+    if !world.cluster.images.has_health_checks() {
+        return None;
+    }
+    let warnings = run_checks_on_machine(world, machine).await.ok()?.warnings;
+    (!warnings.is_empty()).then(|| scrub(&warnings.join("; ")))
 }
 
 async fn accept_switch(world: &World, machine: &Machine) -> Answer {

@@ -276,6 +276,9 @@ pub struct HealthCheckResults {
     pub broken: Vec<Breakage>,
     /// Whether the last switch waits for [`accept_switch`].
     pub is_unaccepted: bool,
+    /// The warnings of the system's own checks that have passed.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub warnings: Vec<String>,
 }
 
 /// Tells a machine that its system has passed all health checks.
