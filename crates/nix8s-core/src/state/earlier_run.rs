@@ -6,6 +6,7 @@ use jiff::Timestamp;
 
 use crate::model::MachineName;
 use crate::model::StorePath;
+use crate::secret::procedure::ProcedureAction;
 use crate::state::effect::Effect;
 use crate::state::event::Event;
 use crate::state::event::What;
@@ -69,6 +70,25 @@ pub fn is_changed_by_other_computer(events: &[Event], run: &EarlierRun) -> bool 
                     && run.systems.get(name).is_some_and(|earlier| earlier != system)
             })
         })
+    })
+}
+
+/// Describes a later change of the whole cluster, after which the systems of the run cannot work.
+pub fn find_lasting_change(events: &[Event], run: &EarlierRun) -> Option<&'static str> {
+    let mut has_new_key = false;
+    events.iter().filter(|event| event.at >= run.at).find_map(|event| match &event.what {
+        What::Started { effect: Effect::Procedure { action: ProcedureAction::Record(record), .. } }
+            if record.renumbers =>
+        {
+            Some("the cluster has moved to another network")
+        }
+        What::Started { effect: Effect::EncryptSecrets { .. } } if has_new_key => {
+            Some("the Secrets have been encrypted")
+        }
+        what => {
+            has_new_key |= matches!(what, What::Started { effect: Effect::ShareSecretsKey { .. } });
+            None
+        }
     })
 }
 

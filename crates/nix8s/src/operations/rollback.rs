@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use nix8s_core::state::earlier_run::EarlierRun;
+use nix8s_core::state::earlier_run::find_lasting_change;
 use nix8s_core::state::earlier_run::find_previous_run;
 use nix8s_core::state::earlier_run::find_reenrolled_machine;
 use nix8s_core::state::earlier_run::is_changed_by_other_computer;
@@ -63,6 +64,11 @@ pub fn choose_hold(cx: &Cx<'_>, locked: &LockedCluster, number: Option<u32>) -> 
         )
         .hint("`nix8s rollback --list` shows the runs.")
     })?;
+    if let Some(change) = find_lasting_change(&events, run) {
+        let message = format!("could not roll back to run {}: {change} since then", run.number);
+        return Err(CliError::new(ErrorKind::Rule, message)
+            .hint("Undo the other changes in the configuration, and run `nix8s apply`."));
+    }
     if let Some(machine) = find_reenrolled_machine(&events, run) {
         let message = format!(
             "could not roll back to run {}: the disk unlock method of {machine} has changed since that run",
