@@ -341,3 +341,14 @@ fn rule_18_volumes_keep_a_copy() {
     world.node("w1").cordon = Cordon::Managed;
     assert_eq!(broken(&world, vec![switch(&world, "w1")]), [Rule::VolumeCopies]);
 }
+
+#[test]
+fn a_forecast_copies_all_systems_of_the_next_release_before_the_first_cordon() {
+    let mut world = ready(K3s, &["cp1", "w1"]);
+    world.seen.wanted_version = world.cluster.version.next_minor();
+    world.cluster.version = world.seen.wanted_version.next_minor();
+    world.evaluate("next");
+    let steps = world.foreseen();
+    let find_last = |id: &str| steps.iter().rposition(|step| step == id).unwrap();
+    assert!(find_last("copy:w1") < find_last("cordon:cp1"), "{steps:?}");
+}

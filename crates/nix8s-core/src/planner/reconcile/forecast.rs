@@ -71,7 +71,9 @@ pub fn forecast_steps(cluster: &Cluster, mut seen: Observed, plan: &Plan, approv
         }
         now += SignedDuration::from_mins(5);
         seen.at = now;
-        if approval.task.is_none() && seen.history.hold.is_none() && assume_next_version(cluster, &mut seen) {
+        let is_next_release =
+            approval.task.is_none() && seen.history.hold.is_none() && assume_next_version(cluster, &mut seen);
+        if is_next_release {
             seen_steps.clear();
         }
         let facts = Facts::new(cluster, &seen, now, approval, PlanMode::Foreseen);
@@ -80,6 +82,10 @@ pub fn forecast_steps(cluster: &Cluster, mut seen: Observed, plan: &Plan, approv
         next.retain(|step| !seen_steps.contains(&step.effect.key()));
         if next.is_empty() {
             break;
+        }
+        if is_next_release {
+            // A run builds and copies all systems of a release before it interrupts a machine.
+            next.sort_by_key(|step| !matches!(step.effect, Effect::Build { .. } | Effect::Copy { .. }));
         }
         last = steps.len();
         steps.append(&mut next);
