@@ -14,6 +14,7 @@ pub const ACTIONS: &[(u64, Action)] = &[
     (3, "edit kernel"),
     (2, "edit setting"),
     (2, "edit version"),
+    (2, "edit defaults"),
     (1, "edit chart"),
     (1, "edit add-control-planes"),
     (1, "edit drop NODE"),

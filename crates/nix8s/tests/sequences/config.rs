@@ -17,11 +17,12 @@ pub struct Config {
     setting: u32,
     chart: u32,
     no_reboots: bool,
+    defaults: bool,
     /// Whether the maintenance window is days away.
     pub window: bool,
     /// Whether w1 is configured with a network card that it does not have.
     pub other_card: bool,
-    /// Whether w2 is configured with a data disk.
+    /// Whether w2 is configured with a second data disk.
     pub data_disk: bool,
 }
 
@@ -43,6 +44,7 @@ impl Config {
             ["no-reboots"] => self.no_reboots = !self.no_reboots,
             ["window"] => self.window = true,
             ["data-disk"] => self.data_disk ^= true,
+            ["defaults"] => self.defaults = true,
             ["card"] => self.other_card = true,
             ["add-worker"] => _ = self.members.insert("w3".to_owned()),
             ["add-control-planes"] => self.members.extend(["cp4", "cp5"].map(str::to_owned)),
@@ -74,6 +76,10 @@ impl Config {
         });
         if self.kubeadm {
             cluster["network"] = json!({ "cni": "flannel" });
+        }
+        if self.defaults {
+            cluster["defaults"] = json!("2026-12");
+            cluster["secrets"]["encryptionAtRest"] = json!(true);
         }
         if self.window {
             cluster["maintenance"] = json!({ "timeZone": "UTC", "windows": [{ "days": ["sat"], "start": "02:00", "end": "05:00" }] });
@@ -107,7 +113,7 @@ impl Config {
         let power = json!({ "method": "redfish", "address": format!("https://10.9.0.{host}"), "username": "a", "password": "${secret:bmc}" });
         let mut member = json!({ "node": "machine", "role": role, "ip": format!("10.1.0.{host}"), "skip": self.skipped.contains(name), "power": power });
         if self.data_disk && name == "w2" {
-            member["install"] = json!({ "disks": { "data": ["/dev/disk/by-id/added"] } });
+            member["install"] = json!({ "disks": { "data": ["/dev/sdb", "/dev/disk/by-id/added"] } });
         }
         if self.other_card && name == "w1" {
             member["network"] = json!({ "mac": "02:00:00:00:00:99" });
