@@ -91,9 +91,14 @@ in
 
     systemd.services.nix8s-membership = {
       description = "What depends on who the members of the cluster are";
-      wantedBy = [ "sysinit.target" ];
+      # A switch waits for sysinit-reactivation.target before it starts a new unit, which may need a new file.
+      wantedBy = [
+        "sysinit.target"
+        "sysinit-reactivation.target"
+      ];
       before = [
         "sysinit.target"
+        "sysinit-reactivation.target"
         "shutdown.target"
       ];
       conflicts = [ "shutdown.target" ];

@@ -113,7 +113,10 @@ in
       service = (t.config { }).systemd.services.nix8s-membership;
     in
     all [
-      (t.equal service.wantedBy [ "sysinit.target" ])
+      (t.equal service.wantedBy [
+        "sysinit.target"
+        "sysinit-reactivation.target"
+      ])
       (t.contains service.script "nobody.json")
       (t.equal (t.config { }).systemd.paths.nix8s-membership.pathConfig.PathChanged
         "/var/lib/nix8s/membership.json"
