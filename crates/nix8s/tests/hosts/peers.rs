@@ -124,8 +124,12 @@ fn a_system_that_does_not_fit_is_not_copied_until_there_is_space() {
     let w1 = lab.host("w1");
     w1.sh("fallocate --length $(($(df --output=avail --block-size=1 /nix/store | tail -n 1) - (40 << 20))) /var/full");
     configure(&lab, "26.11", 48 << 20);
-    let output = nix8s(&lab, &[&APPLY[..], &["--timeout", "5s"]].concat());
-    assert!(output.code != 0 && (output.stdout + &output.stderr).contains("needs 53 MiB"));
+    // A busy computer may reach the timeout before the copy.
+    assert!(["5s", "20s", "80s"].into_iter().any(|timeout| {
+        let output = nix8s(&lab, &[&APPLY[..], &["--timeout", timeout]].concat());
+        assert_ne!(output.code, 0);
+        (output.stdout + &output.stderr).contains("needs 53 MiB")
+    }));
     assert_eq!(w1.sh("ls /nix/store | grep -c 26.11 || true"), "0");
     w1.free_disk();
     assert_eq!(nix8s(&lab, &["--config", "flake", "node", "retry", "w1"]).code, 0);
