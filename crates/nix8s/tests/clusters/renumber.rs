@@ -25,6 +25,12 @@ fn an_only_control_plane_with_kubeadm() {
     move_cluster(Distribution::Kubeadm, &["cp1", "w1"]);
 }
 
+#[test]
+#[ignore = "takes ten minutes: make test-features"]
+fn an_only_control_plane_with_k3s() {
+    move_cluster(Distribution::K3s, &["cp1", "w1"]);
+}
+
 fn move_cluster(distribution: Distribution, names: &[&str]) {
     let Some(lab) = Lab::for_upgrades_or_skip(distribution, names) else { return };
     if !install_new_project(&lab, distribution) {
