@@ -57,7 +57,7 @@ ALONE := speed:: virtual_machine:: availability::
 test-clusters: needs-lab ## tests on real k3s and kubeadm (as root); ALL=1 adds all scenarios of a cluster's life
 	$(CARGO) run --locked --quiet --bin nix8s-lab -- --make $(if $(ALL),all)
 	$(CARGO) test --workspace --locked --test kubernetes --test objects
-	$(CARGO) test --workspace --locked --test clusters -- --test-threads=3
+	$(CARGO) test --workspace --locked --test clusters -- --test-threads=2
 	$(CARGO) test --workspace --locked --test operator -- --test-threads=6
 	$(if $(ALL),$(CARGO) test --workspace --locked --test clusters -- --test-threads=2 --ignored $(SCENARIOS))
 

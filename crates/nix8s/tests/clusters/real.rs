@@ -225,7 +225,14 @@ pub fn is_well_with_waits(lab: &Lab, nodes: &[&str], version: &str, kinds: &[&st
             and (.metadata.name | contains("cp")) == (.metadata.labels | has("node-role.kubernetes.io/control-plane")))"#
     );
     kubernetes.wait_until("/api/v1/nodes", &each);
-    let plan = &json(lab, &["plan", "-o", "json"])["plans"][0];
+    // Clusters that share two processors miss etcd's heartbeats, and requests fail during the election.
+    let has_answered = r#"all(.plans[0].waits[]; .kind != "api-is-silent")"#;
+    eventually(
+        lab,
+        &format!("nix8s plan -o json >~/plan.json && jq --exit-status '{has_answered}' ~/plan.json"),
+    );
+    let plans: Value = serde_json::from_str(&sh(lab, "cat ~/plan.json")).unwrap();
+    let plan = &plans["plans"][0];
     // What was removed stays away, and the plan says so.
     let waits = plan["waits"].as_array().unwrap().iter().filter(|wait| wait["cause"] != "tombstone");
     let waits: Vec<&str> = waits.map(|wait| wait["reason"]["kind"].as_str().unwrap()).collect();

@@ -153,25 +153,32 @@ impl Api {
     }
 }
 
+/// Completes a list of the Nodes with what kubeadm and nix8s have recorded in the cluster.
+async fn add_cluster_records(
+    client: &Client,
+    nodes: BTreeMap<MachineName, ObservedNode>,
+) -> Result<ObservedApi, KubeError> {
+    // The versions of k3s and k0s have a build suffix, and kubeadm's versions have none.
+    let is_kubeadm = nodes.values().any(|node| node.version.build.is_none() && node.version != Version::NONE);
+    let (kubeadm, endpoint) =
+        if is_kubeadm { kubeadm::read_version_and_endpoint(client).await? } else { (None, None) };
+    let watched::Record { watched, are_secrets_encrypted } = watched::read_record(client).await?;
+    Ok(ObservedApi { nodes, kubeadm, endpoint, watched, are_secrets_encrypted, ..ObservedApi::default() })
+}
+
 #[async_trait]
 impl Kube for Api {
     async fn inspect(&self) -> Result<ObservedApi, KubeError> {
-        let nodes = match node::list_nodes(&self.client().await?).await {
+        let client = self.client().await?;
+        let first = async { add_cluster_records(&client, node::list_nodes(&client).await?).await };
+        match first.await {
             // An error can also come from an API server that has lost its etcd, so the others are tried as well.
-            Err(why) if self.has_fallback_servers() => self.list_nodes_via_fallback().await.ok_or(why)?,
-            answer => answer?,
-        };
-        // The versions of k3s and k0s have a build suffix, and kubeadm's versions have none.
-        let is_kubeadm =
-            nodes.values().any(|node| node.version.build.is_none() && node.version != Version::NONE);
-        let (kubeadm, endpoint) = if is_kubeadm {
-            kubeadm::read_version_and_endpoint(&self.client().await?).await?
-        } else {
-            (None, None)
-        };
-        let watched::Record { watched, are_secrets_encrypted } =
-            watched::read_record(&self.client().await?).await?;
-        Ok(ObservedApi { nodes, kubeadm, endpoint, watched, are_secrets_encrypted, ..ObservedApi::default() })
+            Err(why) if self.has_fallback_servers() => {
+                let nodes = self.list_nodes_via_fallback().await.ok_or(why)?;
+                add_cluster_records(&self.client().await?, nodes).await
+            }
+            answer => answer,
+        }
     }
 
     async fn read_vitals(&self, server: Option<&str>) -> Result<ApiVitals, KubeError> {
