@@ -92,16 +92,17 @@ impl Patient {
             (name.clone(), Answer::Reported(Box::new(report(name, it.role == Role::ControlPlane))))
         });
         let node = NodeVitals { conditions: vec![build_condition("Ready", "True")], ..Default::default() };
-        let pod = DnsPod {
+        let pod = PodVitals {
             name: "coredns-1".to_owned(),
             node: Some(name("cp1")),
             created: Some(day(-9)),
             is_ready: true,
-            reason: None,
+            ..PodVitals::default()
         };
         let api = ApiVitals {
             nodes: cluster.machines.keys().map(|name| (name.clone(), node.clone())).collect(),
             dns: Some(DnsVitals { created: Some(day(-9)), pods: vec![pod] }),
+            unready_agents: Vec::new(),
         };
         let checkup = Checkup {
             at: day(0),
@@ -121,11 +122,21 @@ impl Patient {
         vitals
     }
 
+    fn break_agent(&mut self, machine: &str) {
+        self.checkup.api.as_mut().unwrap().unready_agents.push(PodVitals {
+            namespace: "kube-flannel".to_owned(),
+            name: "flannel-1".to_owned(),
+            node: Some(name(machine)),
+            reason: Some("CrashLoopBackOff".to_owned()),
+            ..PodVitals::default()
+        });
+    }
+
     fn node(&mut self, machine: &str) -> &mut NodeVitals {
         self.checkup.api.as_mut().unwrap().nodes.get_mut(&name(machine)).unwrap()
     }
 
-    fn dns_pod(&mut self) -> &mut DnsPod {
+    fn dns_pod(&mut self) -> &mut PodVitals {
         &mut self.checkup.api.as_mut().unwrap().dns.as_mut().unwrap().pods[0]
     }
 
@@ -253,6 +264,14 @@ const FAULTS: &[Fault] = &[
     (
         |it| (it.dns_pod().is_ready, it.dns_pod().reason) = (false, Some("CrashLoopBackOff".to_owned())),
         &[(DnsDown, "")],
+    ),
+    (|it| it.break_agent("cp1"), &[(NodeAgentDown, "cp1")]),
+    (
+        |it| {
+            it.break_agent("w1");
+            it.switch_off("w1");
+        },
+        &[(Unreachable, "w1")],
     ),
     (
         |it| {

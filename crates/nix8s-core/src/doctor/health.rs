@@ -57,8 +57,8 @@ fn convert_problem(problem: &Problem) -> Option<Finding> {
         KubeconfigInvalid => Check::Kubeconfig,
         BackupFailing => Check::Backup,
         ShutDown | WrongSystem | DiskNotMounted | DiskReadOnly | RuntimeStopped | KubeletStopped
-        | ApiServerUnready | AddressConflict | NodeNotReady | NodePressure | DnsDown | FirewallNotLoaded
-        | UnitFailed | Cordoned => Check::Health,
+        | ApiServerUnready | AddressConflict | NodeNotReady | NodePressure | NodeAgentDown | DnsDown
+        | FirewallNotLoaded | UnitFailed | Cordoned => Check::Health,
     };
     let verdict = match (problem.severity, check) {
         // nix8s cannot work on a machine that is off, whatever the reason is.

@@ -8,7 +8,7 @@ use super::ProblemKind;
 use super::Severity;
 use super::problem::quote_argument;
 use super::problem::quote_text;
-use crate::state::vitals::DnsPod;
+use crate::state::vitals::PodVitals;
 
 /// How long a DNS pod may take to pull its image and to start.
 const START_GRACE: SignedDuration = SignedDuration::from_secs(60);
@@ -20,7 +20,7 @@ pub(super) fn add_problem(exam: &Examination<'_>, problems: &mut Vec<Problem>) {
     if dns.pods.iter().any(|pod| pod.is_ready) {
         return;
     }
-    let is_on_unready_node = |pod: &&DnsPod| {
+    let is_on_unready_node = |pod: &&PodVitals| {
         pod.node.as_ref().and_then(|name| exam.find_node(name)).is_some_and(|node| !node.is_ready())
     };
     let pod = dns.pods.iter().min_by_key(|pod| (is_on_unready_node(pod), std::cmp::Reverse(pod.created)));
@@ -37,7 +37,7 @@ pub(super) fn add_problem(exam: &Examination<'_>, problems: &mut Vec<Problem>) {
              `kubectl -n kube-system scale deployment coredns --replicas=2`."
                 .to_owned(),
         ),
-        Some(DnsPod { name, node, reason, .. }) => {
+        Some(PodVitals { name, node, reason, .. }) => {
             let place = node.as_ref().map(|node| format!(" on {node}")).unwrap_or_default();
             let reason = reason
                 .as_deref()
@@ -51,7 +51,7 @@ pub(super) fn add_problem(exam: &Examination<'_>, problems: &mut Vec<Problem>) {
             )
         }
     };
-    let is_starting = |pod: &DnsPod| {
+    let is_starting = |pod: &PodVitals| {
         exam.is_younger_than(pod.created, START_GRACE)
             && pod.reason.as_deref().is_none_or(|reason| reason == "ContainerCreating")
     };

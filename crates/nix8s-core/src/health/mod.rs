@@ -3,6 +3,7 @@
 //!
 //! Each problem is a cause. Its symptoms are listed with it, and are no problems of their own.
 
+mod agents;
 mod api;
 mod checkup;
 mod disks;
@@ -168,6 +169,7 @@ pub fn assess_health(cluster: &Cluster, history: &History, checkup: &Checkup) ->
         problems = vec![problem];
     } else {
         api::add_problems(&exam, &mut problems);
+        agents::add_problems(&exam, &mut problems);
         dns::add_problem(&exam, &mut problems);
         problems.extend(upkeep::find_backup_problem(&exam));
         problems.extend(find_missing_machines(&exam));

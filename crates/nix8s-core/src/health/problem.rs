@@ -90,6 +90,8 @@ pub enum ProblemKind {
     NodeNotReady,
     /// A Node is short of disk space, memory or process ids.
     NodePressure,
+    /// The pod of kube-proxy, of the CNI plugin or of another node-critical DaemonSet is not ready.
+    NodeAgentDown,
     /// No DNS pod is ready.
     DnsDown,
     /// The rules of the firewall are not loaded.
@@ -124,6 +126,7 @@ impl ProblemKind {
             | Self::AddressUnheld
             | Self::AddressConflict
             | Self::NodeNotReady
+            | Self::NodeAgentDown
             | Self::DnsDown
             | Self::FirewallNotLoaded => Severity::Critical,
             Self::NoReport

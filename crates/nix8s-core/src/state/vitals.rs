@@ -155,6 +155,8 @@ pub struct ApiVitals {
     pub nodes: BTreeMap<MachineName, NodeVitals>,
     /// The cluster's DNS service; `None` if there is no Service `kube-dns`.
     pub dns: Option<DnsVitals>,
+    /// The pods that a node cannot work without, such as those of kube-proxy and the CNI plugin, if they are not ready.
+    pub unready_agents: Vec<PodVitals>,
 }
 
 /// The condition of a Node.
@@ -210,12 +212,14 @@ pub struct DnsVitals {
     /// When the Service was created.
     pub created: Option<Timestamp>,
     /// The pods that the Service selects, except for terminating pods.
-    pub pods: Vec<DnsPod>,
+    pub pods: Vec<PodVitals>,
 }
 
-/// A pod of the DNS service.
+/// A pod that the cluster itself needs.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct DnsPod {
+pub struct PodVitals {
+    /// The pod's namespace.
+    pub namespace: String,
     /// The pod's name.
     pub name: String,
     /// The node that the pod is assigned to.
@@ -224,6 +228,8 @@ pub struct DnsPod {
     pub created: Option<Timestamp>,
     /// Whether the pod is ready.
     pub is_ready: bool,
+    /// When the pod last became ready or unready.
+    pub since: Option<Timestamp>,
     /// Why the pod is not ready, such as `CrashLoopBackOff` or `Unschedulable`.
     pub reason: Option<String>,
 }

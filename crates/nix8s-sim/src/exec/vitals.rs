@@ -92,5 +92,5 @@ pub fn read_api_vitals(world: &World) -> Result<ApiVitals, KubeError> {
     };
     let is_reporting = |name| world.hosts.get(name).is_some_and(|host| host.health.well);
     let nodes = world.nodes.iter().map(|(name, node)| (name.clone(), convert(node, is_reporting(name))));
-    Ok(ApiVitals { nodes: nodes.collect(), dns: None })
+    Ok(ApiVitals { nodes: nodes.collect(), ..ApiVitals::default() })
 }

@@ -141,6 +141,8 @@ pub fn converge_cluster(
         {
             changed::save_converged_config(cx, &changed::resolve_cluster_config(cx, &cluster.name)?, state);
         }
+    } else if !destroys && let Some(alarms) = summary::render_alarms(cx.out, cluster, health.as_ref()) {
+        cx.out.print_report(&alarms);
     }
     Ok(report)
 }

@@ -51,6 +51,13 @@ pub fn print_summary(out: &Output, run: &Run<'_>) {
     }
 }
 
+/// The problems that remain after a run that has reached its goal, if there are any.
+pub fn render_alarms(out: &Output, cluster: &Cluster, health: Option<&Health>) -> Option<String> {
+    let health = health.filter(|health| health.list_alarms().next().is_some())?;
+    let problems = render_problems(health.list_alarms(), out.detail, out.paint).join("\n");
+    Some(format!("{} {}:\n{problems}\n", out.paint.bold(&cluster.name), describe_verdict(Some(health)).0))
+}
+
 fn build_json_message<'a>(run: &Run<'a>) -> Message<'a> {
     let Run { cluster, report, took_ms, real, state, .. } = run;
     Message::Ended {
@@ -132,12 +139,8 @@ fn render_summary(output: &Output, run: &Run<'_>) -> String {
         out.extend(describe_cordons(state).map(|line| line + "\n"));
     }
     // Otherwise the waits above name the problems.
-    if let Some(health) = run
-        .health
-        .filter(|health| report.ending == Ending::Converged && health.list_alarms().next().is_some())
-    {
-        let _ = writeln!(out, "But {name} {}:", describe_verdict(Some(health)).0);
-        out.extend(render_problems(health.list_alarms(), detail, paint).into_iter().map(|line| line + "\n"));
+    if report.ending == Ending::Converged {
+        out.extend(render_alarms(output, cluster, run.health).map(|alarms| format!("But {alarms}")));
     }
     if detail == Detail::Quiet {
         return out;

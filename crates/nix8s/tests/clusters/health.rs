@@ -9,6 +9,7 @@ use serde_json::Value;
 use serde_json::json;
 
 use crate::real::Server;
+use crate::real::apply;
 use crate::real::eventually;
 use crate::real::install;
 use crate::real::nix8s;
@@ -20,6 +21,22 @@ const WEBHOOK: &str = r#"perl -MIO::Socket::INET -e '$| = 1; $server = IO::Socke
     while ($client = $server->accept) {
         $length = /^content-length: (\d+)/i ? $1 : $length while ($_ = <$client>) =~ /\S/;
         read $client, $body, $length; print "$body\n"; print $client "HTTP/1.0 204 No Content\r\n\r\n"; close $client }' > ~/webhook"#;
+
+/// A DaemonSet like that of a CNI plugin, whose pod cannot start.
+const BROKEN_AGENT: &str = "
+apiVersion: apps/v1
+kind: DaemonSet
+metadata: { name: agent }
+spec:
+  selector: { matchLabels: { app: agent } }
+  template:
+    metadata: { labels: { app: agent } }
+    spec:
+      hostNetwork: true
+      priorityClassName: system-node-critical
+      nodeSelector: { kubernetes.io/hostname: prod-w1 }
+      containers: [{ name: agent, image: missing, imagePullPolicy: Never }]
+";
 
 /// Hosts that share two processors with other clusters often need more than three seconds.
 const STATUS: &str = "nix8s status --timeout 1m";
@@ -92,6 +109,10 @@ fn break_worker(lab: &Lab, kubernetes_units: &[(&str, &str)]) {
 fn break_services(lab: &Lab) {
     sh(lab, "kubectl --namespace=kube-system scale deployment coredns --replicas=0");
     repair_as_advised(lab, "dns-down", "scale");
+
+    apply(lab, "agent", BROKEN_AGENT);
+    run_advised_command(lab, &wait_for_problems(lab, &["node-agent-down prod-w1"]), "describe");
+    sh(lab, "kubectl delete daemonset agent");
 
     set(lab, "backup", "{ to: [./backups] }");
     sh(lab, "touch backups; ! nix8s backup now");

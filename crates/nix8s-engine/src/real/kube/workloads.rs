@@ -70,7 +70,11 @@ pub(super) async fn read_workloads(
     Ok(seen)
 }
 
-async fn visit_all<K>(client: &Client, fields: &str, mut visit: impl FnMut(&K)) -> Result<(), KubeError>
+pub(super) async fn visit_all<K>(
+    client: &Client,
+    fields: &str,
+    mut visit: impl FnMut(&K),
+) -> Result<(), KubeError>
 where
     K: Resource<DynamicType = ()> + Clone + DeserializeOwned + Debug,
 {
