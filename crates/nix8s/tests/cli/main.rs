@@ -39,6 +39,7 @@ mod node;
 mod objects;
 mod on_node;
 mod place;
+mod pod_network;
 mod power;
 mod procedures;
 mod project;

@@ -69,13 +69,15 @@ pub(super) fn plan(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>) {
     if all.is_empty() {
         return;
     }
-    if cx.approval.nodes.is_some() {
+    let missing_network = cx.cluster.network.cni_set.as_ref().filter(|_| lacks_pod_network(api));
+    // The named machines cannot become Ready without the pod network.
+    if cx.approval.nodes.is_some() && missing_network.is_none() {
         return out.add_cluster_wait(Reason::ObjectsAreNotNamed);
     }
     if must_wait_for_machines(cx, api, out) {
         return out.add_cluster_wait(Reason::ObjectsComeLast);
     }
-    if let Some(network) = cx.cluster.network.cni_set.as_ref().filter(|_| lacks_pod_network(api)) {
+    if let Some(network) = missing_network {
         let count = all.len();
         all.retain(|(_, effect, _)| matches!(effect, Effect::ApplyObjects { set, method, .. } if order.depends_on(network, set) || *method == ApplyMethod::Foundation));
         if all.len() < count {
@@ -276,6 +278,7 @@ fn is_about_to_join(cx: &PlanContext<'_>, view: &MachineView<'_>) -> bool {
         find_blocker(cx, Some(view.name), kind).is_some_and(|refusal| refusal.cause() == Cause::GivenUp)
     };
     is_node
+        && cx.is_selected(view.name)
         && view.is_node_absent()
         && !matches!(view.situation, Situation::Skip | Situation::Away | Situation::Leave)
         && view.is_provisioned(cx.cluster)
