@@ -1,5 +1,5 @@
 # Three control planes behind a virtual IP, with GPU and storage workers. This is the unchanged HA example from nix8s 0.6.
-# `nix8s validate` prints warnings for this file. For an example in the current style, see fleet.yaml.
+# `nix8s validate` prints warnings for this file, and Cozystack needs a newer Kubernetes version. For an example in the current style, see fleet.yaml.
 nodes:
   server-nvme:
     network:

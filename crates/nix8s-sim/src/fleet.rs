@@ -21,6 +21,7 @@ use nix8s_core::model::MachineName;
 use nix8s_core::model::NodeMeta;
 use nix8s_core::model::OnFailure;
 use nix8s_core::model::Parts;
+use nix8s_core::model::Platform;
 use nix8s_core::model::Policy;
 use nix8s_core::model::Provisioner;
 use nix8s_core::model::Reboot;
@@ -152,7 +153,9 @@ pub fn generate_cluster(random: &mut Random) -> Cluster {
         upgrade.strategy = Strategy::Parallel;
     }
     if random.chance(300) {
-        cluster.platform = Some(platform::build_installer(&platform::RELEASES[0], None));
+        // The clusters begin with old releases, so that they can be upgraded several times.
+        cluster.platform =
+            Some(Platform { kubernetes: 0, ..platform::build_installer(&platform::RELEASES[0], None) });
     }
     let names: Vec<MachineName> = cluster.machines.keys().cloned().collect();
     for name in names {

@@ -424,6 +424,9 @@ pub struct Platform {
     pub name: String,
     /// The wanted release, for example `1.6.2`.
     pub version: String,
+    /// The oldest minor release of Kubernetes that this release runs on.
+    #[serde(skip)]
+    pub kubernetes: u32,
     /// The objects of the operator that installs the platform.
     #[serde(skip)]
     pub objects: Vec<Value>,

@@ -92,7 +92,12 @@ pub fn build_installer(release: &Release, api: Option<SocketAddr>) -> Platform {
         }),
         build_operator_deployment(release, api),
     ];
-    Platform { name: NAME.to_owned(), version: release.version.to_owned(), objects }
+    Platform {
+        name: NAME.to_owned(),
+        version: release.version.to_owned(),
+        kubernetes: release.kubernetes,
+        objects,
+    }
 }
 
 /// The operator's Deployment. It runs before there is a pod network, so it tolerates nodes that are not Ready.

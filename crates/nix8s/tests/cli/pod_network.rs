@@ -2,7 +2,10 @@
 
 use crate::project::Project;
 use crate::project::SMALL;
+use crate::recover::run;
 use crate::recover::run_checked;
+use crate::rollback::edit_configuration;
+use crate::workloads::list_wait_kinds;
 
 fn configure(setting: &str) -> Project {
     Project::new(&SMALL.replace("    members:", &format!("    {setting}\n    members:")))
@@ -15,4 +18,17 @@ fn the_first_machine_can_be_installed_alone() {
         run_checked(&project, "apply --simulate --yes --node cp1");
         run_checked(&project, "apply --simulate --yes");
     }
+}
+
+#[test]
+fn no_disk_is_erased_for_a_kubernetes_release_that_cozystack_cannot_run_on() {
+    let project = configure("cozystack: { enable: true }");
+    edit_configuration(&project, "'1.34'", "'1.31'");
+    assert_ne!(run(&project, "apply --simulate --yes").code, 0);
+    let kinds = list_wait_kinds(&project);
+    assert_eq!(
+        kinds.iter().filter(|kind| *kind == "platform-needs-newer-kubernetes").count(),
+        3,
+        "{kinds:?}"
+    );
 }

@@ -462,6 +462,8 @@ add_upkeep_reasons! {
     [OtherCluster] IsEndpoint { name: MachineName }
         "{name} is not removed: all machines reach the API at its address, which kubeadm cannot change. In a cluster created with `ha.vip`, \
          every control plane can be removed";
+    [Refused] PlatformNeedsNewerKubernetes { name: MachineName, platform: String, oldest: String }
+        "{name} is not installed, because {platform} cannot run on this Kubernetes release: {} or later" => SetVersion { version: oldest };
     [Refused] PlatformGoesBack { platform: String, runs: String, wanted: String }
         "{platform} {runs} cannot be downgraded to {wanted}, because its migrations cannot be undone. Use a nix8s version that supports \
          {runs}, or set \

@@ -15,6 +15,14 @@ pub fn find_install_block(cx: &Facts<'_>, view: &MachineView<'_>) -> Option<Reas
     if let Some(reason) = super::disk::find_unreliable_name(cx, view) {
         return Some(reason);
     }
+    // Without its pod network, the new cluster could not even be upgraded.
+    if let Some(platform) = cx.cluster.platform.as_ref().filter(|it| cx.cluster.version.minor < it.kubernetes)
+        && cx.api.is_none()
+        && cx.seen.history.initialized.is_none()
+    {
+        let (platform, oldest) = (platform.name.clone(), format!("1.{}", platform.kubernetes));
+        return Some(Reason::PlatformNeedsNewerKubernetes { name, platform, oldest });
+    }
     let Some(system) = view.wanted else { return Some(Reason::IsNotEvaluated { name }) };
     // Only the configured system can be built, and the user has rolled that system back.
     let held = cx.seen.history.hold.as_ref().and_then(|hold| hold.machines.get(view.name));
