@@ -32,3 +32,15 @@ fn no_disk_is_erased_for_a_kubernetes_release_that_cozystack_cannot_run_on() {
         "{kinds:?}"
     );
 }
+
+#[test]
+fn drbd_devices_become_a_pool_of_cozystack() {
+    let project = configure("cozystack: { enable: true }");
+    edit_configuration(
+        &project,
+        "ip: 10.0.0.21",
+        "ip: 10.0.0.21, extensions: { drbd: { devices: [/dev/sdb] } }",
+    );
+    let objects = run(&project, "objects").stdout;
+    assert!(objects.contains("/dev/sdb") && !objects.contains("StorageClass"), "{objects}");
+}

@@ -65,13 +65,20 @@ pub fn read_copy_count(cluster: &Tree) -> usize {
 /// The objects that configure LINSTOR. `others` are the charts and manifests of the cluster, one of which may install
 /// Piraeus.
 pub fn build_objects(cluster: &Tree, members: &[Member<'_>], others: &[ObjectSet]) -> Option<ObjectSet> {
-    if !is_on(cluster) {
+    let has_cozystack = cluster.get("cozystack").is_some_and(is_feature_enabled);
+    let has_drbd_devices = |member: &Member<'_>| {
+        !get::texts(&member.settings.tree, &["extensions", "drbd", "devices"]).is_empty()
+    };
+    // Cozystack runs LINSTOR in any case. The user may have made StorageClasses for it, so only the pools are implied.
+    let implies_pools =
+        has_cozystack && cluster.get("linstor").is_none() && members.iter().any(has_drbd_devices);
+    if !is_on(cluster) && !implies_pools {
         return None;
     }
     let brought = others.iter().find(|set| installs_piraeus(set));
     let mut objects = Vec::new();
     // Cozystack has its own LinstorCluster, even if the user installs Cozystack.
-    if !cluster.get("cozystack").is_some_and(is_feature_enabled) {
+    if !has_cozystack {
         objects.push(build_piraeus_object("LinstorCluster", "linstorcluster", &json!({})));
     }
     let text = |key: &str| {
@@ -82,6 +89,7 @@ pub fn build_objects(cluster: &Tree, members: &[Member<'_>], others: &[ObjectSet
     // Sort by name, because the order of members in the document is not significant.
     let sources: BTreeMap<&MachineName, StorageSource> = members
         .iter()
+        .filter(|member| !implies_pools || has_drbd_devices(member))
         .filter_map(|member| Some((&member.machine.name, StorageSource::from_member(member)?)))
         .collect();
     for (name, source) in sources {
@@ -92,7 +100,9 @@ pub fn build_objects(cluster: &Tree, members: &[Member<'_>], others: &[ObjectSet
         });
         objects.push(build_piraeus_object("LinstorSatelliteConfiguration", name, &spec));
     }
-    objects.extend(build_storage_classes(&pool, read_copy_count(cluster)));
+    if !implies_pools {
+        objects.extend(build_storage_classes(&pool, read_copy_count(cluster)));
+    }
     Some(ObjectSet {
         // A StorageClass cannot be changed in place. Existing volumes keep the parameters that they were created with.
         replace: true,
