@@ -575,6 +575,7 @@ bootstrap:
       run: [./reconcilers/inventory]
       interval: 5m
       watchPaths: [./inventory.csv]
+      daemon: false
 
 users:
   ops:

@@ -237,6 +237,9 @@ pub struct UserReconciler {
     pub interval: Option<Duration>,
     /// The files and directories whose changes trigger the reconciler.
     pub watch_paths: Vec<String>,
+    /// Whether the program has a loop of its own, even if it has an interval.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_daemon: bool,
 }
 
 impl Bootstrap {
@@ -268,7 +271,7 @@ impl Script {
 impl UserReconciler {
     /// Whether the reconciler runs until it is stopped, instead of being started periodically.
     pub fn is_long_running(&self) -> bool {
-        self.interval.is_none() && self.watch_paths.is_empty()
+        self.is_daemon || (self.interval.is_none() && self.watch_paths.is_empty())
     }
 }
 

@@ -20,6 +20,7 @@ fn one_shot(program: &str, every: u64) -> UserReconciler {
         run: vec![program.to_owned()],
         interval: Some(Duration::from_secs(every)),
         watch_paths: Vec::new(),
+        is_daemon: false,
     }
 }
 

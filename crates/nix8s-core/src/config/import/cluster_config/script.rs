@@ -197,7 +197,10 @@ fn import_reconciler(part: &mut Part<'_>, key: &str, cx: &mut Import<'_>) {
     let to = ["bootstrap", "reconcilers", key];
     let run = match part.take_value(&["run"]) {
         Some(run) => Some(run),
-        None => part.take_value(&["package"]),
+        // Such a package loops by itself, and sleeps for its interval.
+        None => {
+            part.take_value(&["package"]).inspect(|_| cx.draft.put(&[&to[..], &["daemon"]].concat(), true))
+        }
     };
     let Some(run) = run else {
         for setting in part.keys() {

@@ -348,6 +348,7 @@ fn read_reconcilers(document: &Tree) -> BTreeMap<String, UserReconciler> {
         run: get::texts(tree, &["run"]),
         interval: get::duration(tree, &["interval"]),
         watch_paths: get::texts(tree, &["watchPaths"]),
+        is_daemon: tree.get("daemon").and_then(Tree::as_bool) == Some(true),
     };
     entries.iter().map(|entry| (entry.key.to_string(), read(&entry.tree))).collect()
 }

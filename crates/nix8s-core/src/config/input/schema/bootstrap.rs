@@ -47,6 +47,11 @@ pub const RECONCILER: Kind = Kind::Table(&[&[
         "How often the program is started. Without `interval` and `watchPaths`, the program runs until `nix8s run` exits.",
     ),
     key(
+        "daemon",
+        Kind::Flag,
+        "Keep the program running, and only pass `interval` to it in `RECONCILE_INTERVAL`.",
+    ),
+    key(
         "watchPaths",
         Kind::List(&Kind::Text(&form::FILE)),
         "Files and directories; the program starts when one of them changes. A path may begin with `$STATE_DIR`.",
