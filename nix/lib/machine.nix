@@ -103,6 +103,18 @@ let
     ]
     ++ map user node.nixosModules;
 
+  addOlderKeys =
+    node:
+    node
+    // {
+      install = lib.mapNullable (install: install // { disk = install.disks.main; }) node.install;
+      extensions = node.extensions // {
+        nvidia = node.extensions.gpu // {
+          enable = node.extensions.gpu.enable && node.extensions.gpu.vendor == "nvidia";
+        };
+      };
+    };
+
   # A machine with the names that nix8s 0.6 used for roles.
   asBefore =
     node:
@@ -140,10 +152,20 @@ rec {
         inherit fleet cluster node;
         # The arguments that nix8s 0.6 passed to modules, with their old names.
         nix8s = {
-          inherit node;
-          nodeConfig = node;
+          node = addOlderKeys node;
+          nodeConfig = addOlderKeys node;
           member = asBefore node;
           cluster = cluster // {
+            k3s = cluster.k3s or { } // {
+              inherit (cluster) version;
+              extraArgs = cluster.extraArgs // {
+                server = cluster.extraArgs.control-plane;
+                agent = cluster.extraArgs.worker;
+              };
+            };
+            ha = cluster.ha // {
+              enable = cluster.ha.mode != "none";
+            };
             members = lib.mapAttrs' (
               _: other: lib.nameValuePair other.member (asBefore other)
             ) cluster.machines;

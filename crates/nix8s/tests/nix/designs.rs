@@ -119,7 +119,7 @@ fn a_flake_of_nix8s_0_6_has_extension_modules_and_working_apps() {
     project.expect("nix8s validate --full", &["clusters.dev.ingress", "2 checks passed"]);
     project.expect(
         "nix eval .#nixosConfigurations.dev-server.config.environment.etc.ingress.text",
-        &["dev.example.com"],
+        &["dev.example.com /dev/vda --disable=traefik"],
     );
     project.expect(&(simulate_app("lima-up-dev") + " --yes"), &["dev is as configured"]);
     project.expect(&simulate_app("rebuild-dev-all"), &["dev-agent: switch", "dev-server: switch"]);

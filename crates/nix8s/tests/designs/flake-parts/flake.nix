@@ -19,6 +19,7 @@
         };
         clusters.dev = {
           k3s.version = "v${inputs.nixpkgs.legacyPackages.x86_64-linux.k3s.version}";
+          k3s.extraArgs.server = [ "--disable=traefik" ];
           ingress.host = "dev.example.com";
           members = {
             server = {
