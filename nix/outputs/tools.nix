@@ -1,9 +1,15 @@
 # The program and its wrappers: packages, apps with the names of earlier tools, and a shell.
 { nix8sLib, package }:
-{ config, self, ... }:
+{
+  config,
+  lib,
+  options,
+  self,
+  ...
+}:
 let
   cfg = config.nix8s;
-  inherit (nix8sLib.systems { inherit (cfg) document; }) fleet;
+  fleet = import ./names.nix { inherit lib; } options.nix8s.definitions;
 in
 {
   perSystem =

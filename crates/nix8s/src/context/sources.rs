@@ -220,6 +220,11 @@ pub fn suggest_evaluation_fixes(error: &EvaluateError) -> Vec<String> {
         EvaluateError::Refused { why: Refusal::NotTracked, .. } => {
             "In a Git repository, Nix sees only tracked files. Run `git add` on the files; a commit is not needed."
         }
+        EvaluateError::Refused { why: Refusal::ImportsSecrets, .. } => {
+            "If the flake has `secrets = import ./secrets/NAME.nix;`, write `secrets.file = \"secrets/NAME.yaml\";` instead: Nix \
+             would copy imported secrets to its world-readable store. `nix8s secrets generate` creates that file, already encrypted. \
+             Any other file needs `git add`."
+        }
         EvaluateError::Refused { why: Refusal::Function, .. } => {
             "The output must be plain data, as in JSON, without functions or modules."
         }

@@ -130,6 +130,19 @@ fn a_flake_of_nix8s_0_6_has_extension_modules_and_working_apps() {
 }
 
 #[test]
+fn the_apps_of_nix8s_0_6_work_in_their_printed_order() {
+    let Some(project) = Project::with_inputs("flake-parts") else { return };
+    project.run(r"sed -i 's|ingress.host|secrets = import ./secrets/dev.nix;\n&|; s/192.168.105/192.168.1/' flake.nix");
+    let generate = "$(nix eval --raw .#apps.x86_64-linux.gen-secrets.meta.description) dev";
+    project.expect(&format!("! {generate}"), &["secrets.file"]);
+    project.run(r#"sed -i 's|secrets = import.*|secrets.file = "secrets/dev.yaml";|' flake.nix"#);
+    project.run(&format!("{generate}; test -s secrets/dev.yaml"));
+    for app in ["nixos-anywhere-dev-server", "nixos-anywhere-dev-all"] {
+        project.run(&(simulate_app(app) + " --yes"));
+    }
+}
+
+#[test]
 fn a_flake_that_runs_k3s_is_a_configuration() {
     let Some(project) = Project::with_inputs("nico") else { return };
     project.run("touch join-token machine-ssh-private-key; git add --all");

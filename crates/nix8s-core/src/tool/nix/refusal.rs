@@ -1,5 +1,7 @@
 //! Interprets the errors of Nix: what to report, and whether the error lasts until the configuration changes.
 
+use std::path::Path;
+
 use super::super::Output;
 use super::refused_package::explain_refused_package;
 
@@ -10,6 +12,8 @@ pub enum Refusal {
     NoOutput,
     /// Git does not track the file, so Nix does not see it.
     NotTracked,
+    /// The flake imports a file from the directory `secrets`, which is missing.
+    ImportsSecrets,
     /// A function is where data is expected.
     Function,
     /// Something else, which the message of nix explains.
@@ -25,6 +29,11 @@ pub fn classify_failure(output: &Output) -> Refusal {
         ("-source/flake.nix': No such file or directory", Refusal::NotTracked),
         ("cannot convert a function", Refusal::Function),
     ];
+    let is_secret_file =
+        |word: &str| word.contains("secrets/") && Path::new(word).extension().is_some_and(|it| it == "nix");
+    if extract_error(&output.stderr).split('\'').nth(1).is_some_and(is_secret_file) {
+        return Refusal::ImportsSecrets;
+    }
     let known = SAYS.iter().find(|(says, _)| output.stderr.contains(says));
     known.map_or(Refusal::Other, |(_, refusal)| *refusal)
 }
