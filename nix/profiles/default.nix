@@ -8,6 +8,7 @@
 let
   known = {
     minimal = ./minimal.nix;
+    staged-hive = ./staged-hive.nix;
   };
   implied = [
     "base"

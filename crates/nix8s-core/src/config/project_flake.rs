@@ -54,7 +54,13 @@ pub fn render_files(document: &Json) -> BTreeMap<String, String> {
 }}
 "
     );
-    [("flake.nix".to_owned(), flake), ("document.json".to_owned(), text)].into_iter().collect()
+    // The machines of a Staged Hive import this directory, which the profile replaces.
+    let clusters = document["clusters"].as_object().into_iter().flatten();
+    let members = clusters.flat_map(|(_, cluster)| cluster["members"].as_object().into_iter().flatten());
+    let mut profiles = members.flat_map(|(_, member)| member["profiles"].as_array().into_iter().flatten());
+    let hive = (profiles.any(|profile| profile == "staged-hive"))
+        .then(|| (format!("{PROJECT_DIRECTORY}/bin/modules/default.nix"), "{ }\n".to_owned()));
+    [("flake.nix".to_owned(), flake), ("document.json".to_owned(), text)].into_iter().chain(hive).collect()
 }
 
 /// Computes the digests of a generated flake. `flake` has all of its files except for the lock file.

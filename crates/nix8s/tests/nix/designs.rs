@@ -225,6 +225,24 @@ fn the_role_of_a_machine_in_a_hive_is_never_guessed() {
 }
 
 #[test]
+fn a_hive_with_the_options_of_staged_hive_is_installed() {
+    let Some(project) = Project::copy("staged-hive") else { return };
+    project.expect(
+        "ssh-keygen -q -t ed25519 -N '' -f ~/key; nix8s config show",
+        &[
+            "smallvm:",
+            "ip: 10.1.0.5",
+            "gateway: 10.1.0.1",
+            "user: keeper",
+            "ssh-ed25519",
+            "by-id/system",
+            "role: control-plane",
+        ],
+    );
+    project.run("nix8s apply --simulate --yes");
+}
+
+#[test]
 fn a_new_file_in_a_hive_is_a_new_machine() {
     let Some(project) = Project::copy("hive") else { return };
     project.expect(

@@ -3,6 +3,8 @@
 //! Addresses, SSH options and the k3s role become nix8s settings. Everything else stays in NixOS options, or in the machine's own
 //! file, which is then listed as a module.
 
+mod address;
+mod own_options;
 mod stages;
 
 use serde_json::Value;
@@ -158,7 +160,10 @@ fn import_defaults(all: &mut Part<'_>, draft: &mut Draft) {
 }
 
 fn import_machine(all: &mut Part<'_>, key: &str, draft: &mut Draft, found: &mut CollectedSettings) {
-    let own = [CLUSTER_PATH, &["members", key]].concat();
+    let has_own_options = all.peek(&[key, "_value"]).is_some_and(own_options::are_used);
+    // Kubernetes allows no capitals in the name of a node.
+    let member = if has_own_options { key.to_lowercase() } else { key.to_owned() };
+    let own = [CLUSTER_PATH, &["members", &member]].concat();
     draft.put(&own, json!({ "node": "hive" }));
     let file = all.take_value(&[key, "_file"]);
     let shared = all.take_texts(&[key, "_shared"]).into_iter().map(|(_, path)| Value::from(path));
@@ -178,14 +183,20 @@ fn import_machine(all: &mut Part<'_>, key: &str, draft: &mut Draft, found: &mut 
     let rest = if file.is_some() { OtherSettings::File } else { OtherSettings::Options };
     if rest == OtherSettings::File {
         note_k3s_options(&mut part);
-        stages::copy_disk_devices(&mut part, &own, draft);
+        stages::copy_disk_devices(&mut part.below(&["disko"]), &own, draft);
     }
-    import_name(&mut part, key, &own, draft);
+    let name = part.take_text(&["networking", "hostName"]).unwrap_or_else(|| key.to_owned());
+    draft.put(&[&own[..], &["name"]].concat(), if has_own_options { name.to_lowercase() } else { name });
     let flags = take_k3s_flags(&mut part);
-    import_address(&mut part, &own, rest, flags::find_node_ip(&flags), draft);
+    match has_own_options {
+        true => own_options::import_machine(&mut part, &own, draft),
+        false => address::import_address(&mut part, &own, rest, flags::find_node_ip(&flags), draft),
+    }
     import_settings(&mut part, &own, rest, draft);
     stages::choose_admin(&part, &own, draft);
-    import_role(&mut part, key, &own, flags, draft, found);
+    if !own_options::import_role(&mut part, &own, draft) {
+        import_role(&mut part, &member, &own, flags, draft, found);
+    }
     let has_layout = draft.get(&[&own[..], &["disko"]].concat()).is_some();
     let kind = match (has_layout, rest) {
         (true, OtherSettings::File) => "iso",
@@ -226,11 +237,6 @@ fn note_k3s_options(part: &mut Part<'_>) {
     }
 }
 
-fn import_name(part: &mut Part<'_>, key: &str, own: &[&str], draft: &mut Draft) {
-    let name = part.take_text(&["networking", "hostName"]).unwrap_or_else(|| key.to_owned());
-    draft.put(&[own, &["name"]].concat(), name);
-}
-
 /// Takes the k3s flags, including the flags that newer NixOS modules express as options.
 fn take_k3s_flags(part: &mut Part<'_>) -> Vec<Flag> {
     let mut all = flags::take_flags(part, &["services", "k3s", "extraFlags"]);
@@ -247,85 +253,6 @@ fn take_k3s_flags(part: &mut Part<'_>) -> Vec<Flag> {
         all.extend(values.into_iter().map(|value| Flag { name: name.to_owned(), value: Some(value) }));
     }
     all
-}
-
-/// Imports the machine's address: from the k3s flag `--node-ip`, or else from colmena's target host, or else from the first static
-/// address in the network configuration.
-fn import_address(
-    part: &mut Part<'_>,
-    own: &[&str],
-    rest: OtherSettings,
-    node_ip: Option<String>,
-    draft: &mut Draft,
-) {
-    let mut static_one = None;
-    for interface in part.below(&["networking", "interfaces"]).keys() {
-        let at = ["networking", "interfaces", &interface, "ipv4", "addresses"];
-        let Some(first) = part.peek(&at).and_then(|list| list.items().first()).cloned() else { continue };
-        if static_one.is_some() {
-            continue;
-        }
-        let (ip, length) =
-            (first.get("address").and_then(|ip| ip.text().map(String::from)), first.get("prefixLength"));
-        if let (Some(ip), Some(length)) = (ip, length.and_then(|length| length.integer())) {
-            static_one = Some((interface.clone(), ip, length));
-        }
-    }
-    let target = part.take_text(&["deployment", "targetHost"]);
-    let is_ip = |text: &String| text.parse::<std::net::IpAddr>().is_ok();
-    let ip = node_ip.filter(is_ip).or_else(|| target.clone().filter(is_ip));
-    let ip = ip.or_else(|| static_one.as_ref().map(|(_, ip, _)| ip.clone()));
-    let is_reached = target.filter(|target| Some(target) != ip.as_ref());
-    match ip {
-        Some(ip) => draft.put(&[own, &["ip"]].concat(), ip),
-        None => part.add_note(
-            Why::Missing,
-            &["deployment", "targetHost"],
-            "the machine's address is not known",
-            "set the member's ip",
-        ),
-    }
-    if let Some(host) = is_reached {
-        draft.put(&[own, &["ssh", "host"]].concat(), host);
-    }
-    // An interface with another address keeps its NixOS options.
-    let is_main = |ip: &String| draft.get(&[own, &["ip"]].concat()).is_some_and(|main| main == ip);
-    let static_one = static_one.filter(|(_, ip, _)| is_main(ip));
-    if rest == OtherSettings::File {
-        if let Some((interface, _, length)) = static_one {
-            stages::copy_network(part, own, (&interface, length), draft);
-        }
-        return;
-    }
-    if let Some((interface, _, length)) = static_one {
-        let network = json!({ "interface": interface, "dhcp": false, "prefixLength": length });
-        draft.put(&[own, &["network"]].concat(), network);
-        let all = part.take_items(&["networking", "interfaces", &interface, "ipv4", "addresses"]);
-        for entry in all.first().map(crate::value::syntax::tree::Tree::entries).unwrap_or_default() {
-            if !["address", "prefixLength"].contains(&&*entry.key) {
-                let key = format!("addresses[0].{}", entry.key);
-                let at = ["networking", "interfaces", &interface, "ipv4", &key];
-                part.add_note(
-                    Why::Left,
-                    &at,
-                    "only address and prefixLength are imported",
-                    "set the option under the machine's `nixos` key",
-                );
-            }
-        }
-        for (index, more) in all.iter().enumerate().skip(1) {
-            if let Some(value) =
-                part.convert_to_json(&[&format!("networking.interfaces.{interface}[{index}]")], more)
-            {
-                let at = ["nixos", "networking", "interfaces", &interface, "ipv4", "addresses"];
-                draft.push(&[own, &at].concat(), value);
-            }
-        }
-    }
-    let gateway = part.take_value(&["networking", "defaultGateway", "address"]);
-    if let Some(gateway) = gateway.or_else(|| part.take_value(&["networking", "defaultGateway"])) {
-        draft.put(&[own, &["network", "gateway"]].concat(), gateway);
-    }
 }
 
 /// Imports the settings that machines and defaults share.

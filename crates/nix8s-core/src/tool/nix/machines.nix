@@ -14,7 +14,9 @@ let
     else if entries.${name} == "regular" && stem name != name then
       [ { name = stem name; value = { file = root + "/${name}"; }; } ]
     else [ ];
-orElse = fallback: value: let tried = builtins.tryEval value; in if tried.success then tried.value else fallback;
+  # Staged Hive installs the declarations of its options here. They download files, so nix8s has its own.
+  ownModules = dirOf root + "/bin/modules";
+  orElse = fallback: value: let tried = builtins.tryEval value; in if tried.success then tried.value else fallback;
 
   # A module and all modules that it imports. Arguments throw when they are used, so an import from nixpkgs is skipped.
   collect = seen: module:
@@ -26,7 +28,7 @@ orElse = fallback: value: let tried = builtins.tryEval value; in if tried.succes
       value = orElse { } (if builtins.isFunction loaded then loaded arguments else loaded);
       below = builtins.concatMap (next: collect (seen ++ [ module ]) (orElse { } next)) (orElse [ ] (value.imports or [ ]));
     in
-    if builtins.isString module || (isFile && (builtins.elem module seen || !isInside (dirOf root) module)) then [ ]
+    if builtins.isString module || module == ownModules || (isFile && (builtins.elem module seen || !isInside (dirOf root) module)) then [ ]
     else [ { file = if isFile then module else null; settings = value.config or (removeAttrs value [ "imports" "options" ]); } ] ++ below;
   isInside = directory: file:
     let prefix = "${toString directory}/"; in builtins.substring 0 (builtins.stringLength prefix) (toString file) == prefix;

@@ -10,7 +10,8 @@ use crate::value::syntax::tree::Tree;
 
 const AUTHORIZED_KEYS_PATH: [&str; 3] = ["openssh", "authorizedKeys", "keys"];
 
-fn list_texts(tree: Option<&Tree>) -> Vec<String> {
+/// The strings of a list.
+pub fn list_texts(tree: Option<&Tree>) -> Vec<String> {
     tree.map(Tree::items)
         .unwrap_or_default()
         .iter()
@@ -57,10 +58,10 @@ pub fn copy_network(part: &Part<'_>, own: &[&str], (interface, length): (&str, i
 
 /// Copies the device paths of the disks that an installation erases. The layout stays in the machine's file.
 pub fn copy_disk_devices(part: &mut Part<'_>, own: &[&str], draft: &mut Draft) {
-    for name in part.below(&["disko", "devices", "disk"]).keys() {
-        let path = ["disko", "devices", "disk", &name, "device"];
+    for name in part.below(&["devices", "disk"]).keys() {
+        let path = ["devices", "disk", &name, "device"];
         if let Some(device) = part.take_value(&path) {
-            draft.put(&[own, &path].concat(), device);
+            draft.put(&[own, &["disko"], &path].concat(), device);
         }
     }
 }

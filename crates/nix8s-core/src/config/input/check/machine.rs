@@ -46,7 +46,7 @@ pub fn check_machine(cx: &CheckContext<'_>, member: &Member<'_>, path: &Path<'_>
 }
 
 /// The built-in profiles. `nix/profiles/default.nix` has the same names.
-const PROFILES: [&str; 5] = ["minimal", "base", "kubernetes", "control-plane", "worker"];
+const PROFILES: [&str; 6] = ["minimal", "staged-hive", "base", "kubernetes", "control-plane", "worker"];
 
 fn warn_about_unknown_profiles(member: &Member<'_>, path: &Path<'_>, report: &mut Report) {
     for profile in member.settings.tree.get("profiles").map(Tree::items).unwrap_or_default() {
