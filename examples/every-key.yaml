@@ -79,6 +79,7 @@ nodes:
       annotations: { example.com/owner: The operations team }
     nixos:
       services: { fstrim: { enable: true } }
+    packages: [jq]
     nixosModules: [./modules/extra.nix]
     stateVersion: "26.05"
     terraform: { instance_type: cx21 }
@@ -384,6 +385,7 @@ clusters:
           taints: ["example.com/pool:NoExecute"]
           annotations: { example.com/owner: all }
         nixos: { services: { smartd: { enable: true } } }
+        packages: [jq]
         nixosModules: [./modules/all.nix]
         stateVersion: "26.05"
         terraform: { instance_type: cx21 }

@@ -89,6 +89,7 @@ let
       ../nixos/control.nix
       ../nixos/identity.nix
       ../nixos/nat.nix
+      ../nixos/programs.nix
       ../nixos/vpn.nix
       ../profiles
     ]

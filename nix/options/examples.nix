@@ -89,6 +89,7 @@
       name = "prod-1";
       namespace = "monitoring";
       nixos.time.timeZone = "Europe/Berlin";
+      packages = [ "htop" ];
       nixosModules = lib.literalExpression "[ ./modules/rack.nix ]";
       node = "standard";
       nodes = [ "cp1" ];

@@ -120,6 +120,7 @@ const ROWS: &[(&str, Way, &str)] = &[
     ("machine.kubeadm", Rollout, r#"{ "extraArgs": ["--v=2"] }"#),
     ("machine.k0s", Rollout, r#"{ "extraArgs": ["--debug"] }"#),
     ("machine.nixos", Rollout, r#"{ "services": { "fstrim": { "enable": true } } }"#),
+    ("machine.packages", Rollout, r#"["htop"]"#),
     ("machine.nixosModules", Rollout, r#"["./a.nix"]"#),
     ("machine.stateVersion", Rollout, r#""26.05""#),
     ("machine.power", Nix8sOnly, ""),

@@ -42,6 +42,9 @@ forms! {
     PROSE = "a string", |t| require(!t.contains('\0'));
     /// A string that refers to a secret instead of containing the secret.
     WITH_SECRET = "a string that refers to a secret, such as ${secret:db-password}", access::check_secret_reference;
+    /// An attribute path in nixpkgs.
+    PACKAGE = "a package name such as htop, without the prefix pkgs",
+        |t| require(!t.starts_with("pkgs.") && t.split('.').all(|part| !part.is_empty() && part.bytes().all(|b| b.is_ascii_alphanumeric() || b"_-+".contains(&b))));
     /// Permissions in octal digits.
     MODE = "a file mode such as \"0440\"", |t| require(matches!(t.as_bytes(), [b'0', digits @ ..] | digits if digits.len() == 3 && digits.iter().all(|digit| (b'0'..=b'7').contains(digit))));
     /// A path that survives a reboot, and that neither Nix nor nix8s manages.

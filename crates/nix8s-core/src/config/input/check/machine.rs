@@ -163,13 +163,30 @@ fn check_install_settings(member: &Member<'_>, path: &Path<'_>, report: &mut Rep
 
 /// Refuses keys with dots instead of nested maps. Checks the top level only: `environment.etc`, for example, has keys with dots.
 fn check_nixos_options(member: &Member<'_>, path: &Path<'_>, report: &mut Report) {
+    const USE_PACKAGES: &str = "list the names under `packages`, next to `nixos`: packages: [htop]";
     let above = path.key("nixos");
+    let packages = member.settings.tree.get_path(&["nixos", "environment", "systemPackages"]);
+    let is_name = |item: &&Tree| item.text().is_some_and(|text| !text.contains(['/', ' ']));
+    if let Some(item) = packages.map(Tree::items).unwrap_or_default().iter().find(is_name) {
+        let message = "environment.systemPackages takes Nix values, and not names".to_owned();
+        report.add_error(Problem {
+            code: code::UNFIT,
+            span: item.span,
+            path: &above,
+            message,
+            help: Some(USE_PACKAGES.to_owned()),
+        });
+    }
     for entry in member.settings.tree.get("nixos").map(Tree::entries).unwrap_or_default() {
         if !entry.key.contains('.') {
             continue;
         }
         let message = "is read as a single key with dots, and NixOS has no option of that name".to_owned();
-        let help = Some(advise_nesting(&entry.key));
+        let help = Some(if &*entry.key == "environment.systemPackages" {
+            USE_PACKAGES.to_owned()
+        } else {
+            advise_nesting(&entry.key)
+        });
         let (span, path) = (entry.key_span, &above.key(&entry.key));
         report.add_error(Problem { code: code::UNKNOWN_KEY, span, path, message, help });
     }

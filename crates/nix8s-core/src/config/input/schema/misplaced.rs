@@ -108,10 +108,6 @@ pub fn advise_on_unknown_key(entry: &Entry, tables: &[&'static [Key]], path: &Pa
     {
         return format!("this is a NixOS option, so write it under nixos: nixos: {{ {option} }}");
     }
-    if key == "packages" && keys().any(|known| known.name == "nixosModules") {
-        return "set environment.systemPackages in a NixOS module, and list that file under nixosModules"
-            .to_owned();
-    }
     let near = find_nearest(key, keys().map(|known| known.name));
     let near = near.and_then(|name| keys().find(|known| known.name == name));
     let above = find_key_above(key, path);

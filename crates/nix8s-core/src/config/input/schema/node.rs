@@ -2,12 +2,12 @@
 
 use super::upkeep::ENCRYPTION;
 use super::upkeep::POWER;
-use crate::model::setting::Part;
 use crate::model::provision;
 use crate::model::provision::external;
 use crate::model::provision::lima;
 use crate::model::setting::Key;
 use crate::model::setting::Kind;
+use crate::model::setting::Part;
 use crate::model::setting::ROLE;
 use crate::model::setting::Scope;
 use crate::model::setting::TEXTS;
@@ -53,6 +53,7 @@ pub const SETTINGS: &[Key] = &[
     key("k3s", K3S, "Settings of k3s on this machine, in addition to the cluster's settings."),
     key("kubeadm", KUBEADM, "Settings of the kubelet on this machine, in addition to the cluster's settings."),
     key("k0s", K0S, "Settings of k0s on this machine, in addition to the cluster's settings."),
+    key("packages", Kind::List(&Kind::Text(&form::PACKAGE)), "Packages from nixpkgs to install, such as htop.").with_part(Part::Other),
     key("nixos", Kind::AnyMap, "NixOS options, copied to the configuration of the machine."),
     key("nixosModules", Kind::List(&Kind::Text(&form::FILE)), "Your own NixOS modules.").with_file(FileKind::Module),
     key("stateVersion", Kind::Text(&form::STATE_VERSION), "`system.stateVersion`: the NixOS release that the machine was installed with. Do not change it."),
