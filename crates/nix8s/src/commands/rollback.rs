@@ -54,7 +54,7 @@ pub struct RollbackArgs {
     #[arg(long, conflicts_with_all = ["to", "release", "yes", "dry_run"])]
     list: bool,
     /// End the hold that a rollback sets, so that the next `apply` rolls out the configured systems
-    #[arg(long, conflicts_with_all = ["to", "dry_run"])]
+    #[arg(long, visible_alias = "cancel", conflicts_with_all = ["to", "dry_run"])]
     release: bool,
     #[command(flatten)]
     task: TaskArgs,

@@ -8,6 +8,7 @@ use jiff::Timestamp;
 use nix8s_core::model::MachineName;
 use nix8s_core::model::Role;
 use nix8s_core::state::event::What;
+use nix8s_core::state::history::History;
 use nix8s_engine::port::Clock;
 use nix8s_engine::port::Store;
 use nix8s_engine::state::dir::StateDir;
@@ -117,9 +118,8 @@ pub fn ensure_not_removed(found: &RecordedMachine) -> Result<&MachineName, CliEr
     Err(CliError::new(ErrorKind::Usage, message).hint(hint).hint(then))
 }
 
-/// Fails unless this computer has a request to reinstall the machine. Such requests are not shared, so another computer may have one.
-pub fn ensure_reinstall_is_requested(cx: &Cx<'_>, found: &RecordedMachine) -> Result<(), CliError> {
-    let (machine, state) = (&found.machine, &found.cluster.state);
+fn read_history_with_requests(cx: &Cx<'_>, found: &RecordedMachine) -> Result<History, CliError> {
+    let state = &found.cluster.state;
     let mut history = state_dir::read_history(state)?;
     if let Some(cluster) =
         known_clusters::try_load_fleet(cx).and_then(|mut fleet| fleet.clusters.remove(&found.cluster.name))
@@ -127,6 +127,22 @@ pub fn ensure_reinstall_is_requested(cx: &Cx<'_>, found: &RecordedMachine) -> Re
         history = marker::add_pending_requests(&**state, &cluster, &history)
             .map_err(|error| state_dir::explain_io_error(state, error))?;
     }
+    Ok(history)
+}
+
+/// Fails unless a request is the only reason for which the machine would be removed.
+pub fn ensure_removal_is_requested(cx: &Cx<'_>, found: &RecordedMachine) -> Result<(), CliError> {
+    let machine = ensure_configured(found)?;
+    if read_history_with_requests(cx, found)?.machines.get(machine).is_some_and(|known| known.delete) {
+        return Ok(());
+    }
+    let message = format!("there is no request to remove or replace {machine}, so nothing was cancelled");
+    Err(CliError::new(ErrorKind::NotKnownYet, message).hint("`nix8s plan` shows what is pending."))
+}
+
+/// Fails unless this computer has a request to reinstall the machine. Such requests are not shared, so another computer may have one.
+pub fn ensure_reinstall_is_requested(cx: &Cx<'_>, found: &RecordedMachine) -> Result<(), CliError> {
+    let (machine, history) = (&found.machine, read_history_with_requests(cx, found)?);
     if history.machines.get(machine).is_some_and(|known| known.reinstall.is_some()) {
         return Ok(());
     }

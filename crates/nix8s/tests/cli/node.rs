@@ -3,6 +3,8 @@
 use crate::project::Project;
 use crate::project::SMALL;
 use crate::project::two;
+use crate::recover::run_checked;
+use crate::workloads::list_wait_kinds;
 
 fn applied() -> Project {
     let project = Project::new(SMALL);
@@ -372,4 +374,17 @@ fn a_request_for_several_machines_names_exactly_the_machines_that_get_it() {
     project.write("nix8s.yaml", two().replace("      w2:", "      # w2:").as_bytes());
     assert_eq!(request("node rebuild --all --cluster prod"), (0, "prod-cp1 prod-w1".to_owned()));
     assert_eq!(request("node rebuild prod-w2"), (64, String::new()));
+}
+
+#[test]
+fn every_request_for_a_machine_is_cancelled_with_the_same_flag() {
+    let project = Project::new(SMALL);
+    run_checked(&project, "apply --simulate --yes");
+    for verb in ["delete", "replace", "reinstall", "drain"] {
+        run_checked(&project, &format!("node {verb} w1 --simulate"));
+        run_checked(&project, &format!("node {verb} w1 --cancel --simulate"));
+        let plans = project.run(&["plan", "--simulate", "-o", "json"]).json();
+        assert_eq!(plans["plans"][0]["steps"], serde_json::json!([]), "{verb}");
+        assert_eq!(list_wait_kinds(&project), [""; 0], "{verb}");
+    }
 }

@@ -85,7 +85,7 @@ impl Intent {
             ["node", "reinstall", member] => {
                 _ = self.reinstalled.insert((name_machine(member), change.site.elsewhere));
             }
-            ["node", "reinstall", member, "--undo"] if has_succeeded => {
+            ["node", "reinstall", member, "--cancel" | "--undo"] if has_succeeded => {
                 require(
                     self.reinstalled.remove(&(name_machine(member), change.site.elsewhere)),
                     "false success: nothing was cancelled",

@@ -16,7 +16,7 @@ sentences! {
     Undelete { machine: String } "`nix8s node undelete {machine}`";
     Replace { machine: String } "`nix8s node replace {machine}`";
     Reinstall { machine: String } "`nix8s node reinstall {machine}`";
-    CancelReinstall { machine: String } "`nix8s node reinstall {machine} --undo`";
+    CancelReinstall { machine: String } "`nix8s node reinstall {machine} --cancel`";
     AcceptHardware { machine: String } "`nix8s node accept {machine}`";
     Undrain { machine: String } "`nix8s node undrain {machine}`";
     Rebuild { machine: String } "`nix8s node rebuild {machine}`";

@@ -84,7 +84,7 @@ const REINSTALL_EXAMPLES: &str = "\
 Examples:
   nix8s node reinstall w3                erase its system and etcd disks
   nix8s node reinstall w3 --erase all    erase its data disks too
-  nix8s node reinstall w3 --undo         cancel the reinstallation
+  nix8s node reinstall w3 --cancel       cancel the reinstallation
 
 The next `apply` shows the plan and asks for approval. It then removes the machine from the cluster, erases and installs the machine, and \
 joins it again. With `apply --yes`, this command counts as approval for the removal and for the erasure.";
@@ -100,8 +100,8 @@ pub struct ReinstallArgs {
     #[arg(long, value_name = "WHAT", value_enum, default_value = "system")]
     erase: Scope,
     /// Cancel the reinstallation, unless it has already started
-    #[arg(long, conflicts_with = "erase")]
-    undo: bool,
+    #[arg(long, alias = "undo", conflicts_with = "erase")]
+    cancel: bool,
 }
 
 /// `--erase` of one machine.
@@ -190,11 +190,11 @@ pub fn rebuild(cx: &Cx<'_>, args: &RebuildArgs) -> Result<Exit, CliError> {
 
 /// Records that a machine may be erased and installed again.
 pub fn reinstall(cx: &Cx<'_>, args: &ReinstallArgs) -> Result<Exit, CliError> {
-    let ReinstallArgs { node, erase, undo } = args;
+    let ReinstallArgs { node, erase, cancel } = args;
     let found = catch_up::find_machine(cx, node)?;
-    let scope = (!undo).then_some(erase.to_erase_scope());
+    let scope = (!cancel).then_some(erase.to_erase_scope());
     let machine = ensure_configured(&found)?.clone();
-    if *undo {
+    if *cancel {
         ensure_reinstall_is_requested(cx, &found)?;
     }
     submit_requests(cx, &found, "node reinstall", vec![What::Reinstall { machine, scope }])?;
@@ -202,7 +202,7 @@ pub fn reinstall(cx: &Cx<'_>, args: &ReinstallArgs) -> Result<Exit, CliError> {
         Some(scope) => {
             let text = format!(
                 "will be removed from its cluster by the next apply, which erases {} and reinstalls the machine; \
-                 to cancel, run `nix8s node reinstall {} --undo`",
+                 to cancel, run `nix8s node reinstall {} --cancel`",
                 words::describe_erase_scope(scope).trim_end_matches(','),
                 found.machine
             );

@@ -15,6 +15,7 @@ use crate::context::state_dir;
 use crate::error::CliError;
 use crate::error::Exit;
 use crate::operations::requests::ensure_configured;
+use crate::operations::requests::ensure_removal_is_requested;
 use crate::operations::requests::print_request;
 use crate::operations::requests::warn_if_only_control_plane;
 use crate::operations::requests::was_removed;
@@ -34,13 +35,16 @@ pub struct DeleteArgs {
     /// Declare the machine permanently lost, so that nix8s removes the machine without contacting it
     #[arg(long)]
     lost: bool,
+    /// Cancel the removal
+    #[arg(long, conflicts_with = "lost")]
+    cancel: bool,
 }
 
 const UNDELETE_EXAMPLES: &str = "\
 Example:
   nix8s node undelete w3";
 
-/// Cancel a removal, or add a removed machine again
+/// Add a removed machine again
 #[derive(Debug, clap::Args)]
 #[command(after_help = UNDELETE_EXAMPLES)]
 pub struct UndeleteArgs {
@@ -64,17 +68,23 @@ pub struct ReplaceArgs {
     /// The machine's name (prod-w1), or its member name (w1) if that name is unique
     #[arg(add = ArgValueCandidates::new(complete::list_machines))]
     node: String,
+    /// Cancel the replacement
+    #[arg(long)]
+    cancel: bool,
 }
 
 /// Marks a machine as lost, and frees its name for the replacement.
 pub fn replace(cx: &Cx<'_>, args: &ReplaceArgs) -> Result<Exit, CliError> {
-    let ReplaceArgs { node } = args;
+    let ReplaceArgs { node, cancel } = args;
+    if *cancel {
+        return cancel_request(cx, node);
+    }
     let found = catch_up::find_machine(cx, node)?;
     ensure_configured(&found)?;
     write_marker(cx, &found, |state| marker::mark_for_removal(state, &found.machine, RemovalMode::Replaced))?;
     let text = format!(
         "is marked for replacement. The next apply removes the old machine from the cluster, then installs \
-         and joins the new machine. To cancel, run `nix8s node undelete {}`",
+         and joins the new machine. To cancel, run `nix8s node replace {} --cancel`",
         found.machine
     );
     print_request(cx, &found, "replaced", &text);
@@ -84,7 +94,10 @@ pub fn replace(cx: &Cx<'_>, args: &ReplaceArgs) -> Result<Exit, CliError> {
 
 /// Marks a machine for removal.
 pub fn delete(cx: &Cx<'_>, args: &DeleteArgs) -> Result<Exit, CliError> {
-    let DeleteArgs { node, lost } = args;
+    let DeleteArgs { node, lost, cancel } = args;
+    if *cancel {
+        return selection::repeat_for_machines(cx, node, |node| cancel_request(cx, node));
+    }
     if *lost {
         // Only the user can know that a machine is gone, so a selector must match exactly one machine.
         return mark_for_removal(cx, node, true);
@@ -105,7 +118,7 @@ fn mark_for_removal(cx: &Cx<'_>, node: &str, lost: bool) -> Result<Exit, CliErro
         (
             RemovalMode::InOrder,
             format!(
-                "will be removed by the next apply; to cancel, run `nix8s node undelete {}`",
+                "will be removed by the next apply; to cancel, run `nix8s node delete {} --cancel`",
                 found.machine
             ),
         )
@@ -126,6 +139,11 @@ fn mark_for_removal(cx: &Cx<'_>, node: &str, lost: bool) -> Result<Exit, CliErro
 pub fn undelete(cx: &Cx<'_>, args: &UndeleteArgs) -> Result<Exit, CliError> {
     let UndeleteArgs { node } = args;
     selection::repeat_for_machines(cx, node, |node| withdraw_removal(cx, node))
+}
+
+fn cancel_request(cx: &Cx<'_>, node: &str) -> Result<Exit, CliError> {
+    ensure_removal_is_requested(cx, &catch_up::find_machine(cx, node)?)?;
+    withdraw_removal(cx, node)
 }
 
 fn withdraw_removal(cx: &Cx<'_>, node: &str) -> Result<Exit, CliError> {

@@ -38,6 +38,9 @@ pub struct DrainArgs {
     /// Time limit for the drain, for example 30m [default: upgrade.drainTimeout]
     #[arg(long, value_name = "TIME", value_parser = parse_duration)]
     timeout: Option<Duration>,
+    /// End the pause, as `undrain` does
+    #[arg(long, conflicts_with = "timeout")]
+    cancel: bool,
 }
 
 const UNDRAIN_EXAMPLES: &str = "\
@@ -55,8 +58,10 @@ pub struct UndrainArgs {
 
 /// Pauses a machine.
 pub fn drain(cx: &Cx<'_>, args: &DrainArgs) -> Result<Exit, CliError> {
-    let DrainArgs { node, timeout } = args;
-    selection::repeat_for_machines(cx, node, |node| pause_machine(cx, node, *timeout))
+    let DrainArgs { node, timeout, cancel } = args;
+    selection::repeat_for_machines(cx, node, |node| {
+        if *cancel { resume_machine(cx, node) } else { pause_machine(cx, node, *timeout) }
+    })
 }
 
 fn pause_machine(cx: &Cx<'_>, node: &str, timeout: Option<Duration>) -> Result<Exit, CliError> {

@@ -195,7 +195,7 @@ fn render_machine(
     if marked {
         line(
             "removal",
-            "requested: `nix8s apply` removes the machine, `nix8s node undelete` cancels the removal"
+            "requested: `nix8s apply` removes the machine, `nix8s node delete --cancel` cancels the removal"
                 .to_owned(),
         );
     }
