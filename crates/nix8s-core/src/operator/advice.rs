@@ -27,6 +27,7 @@ pub fn render_wait(wait: &Wait, kind: Kind, metadata: &Metadata) -> String {
             }
             Remedy::AllowErasure { .. }
             | Remedy::AllowAffected { .. }
+            | Remedy::AllowRemoval { .. }
             | Remedy::AllowRoleChange { .. }
             | Remedy::AllowByPolicy { .. }
             | Remedy::AllowOutage => format!("approve {}", find_approval_word(wait)?),

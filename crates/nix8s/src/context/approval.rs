@@ -32,6 +32,9 @@ pub struct ApprovalArgs {
     /// NODE:all (data disks too), or all-new (every machine that was never installed); may be repeated
     #[arg(long, value_name = "WHAT", add = ArgValueCandidates::new(complete::list_erase_values))]
     erase: Vec<String>,
+    /// Approve the pending removal of this machine, even if `policy.remove` is off; may be repeated
+    #[arg(long, value_name = "NODE", add = ArgValueCandidates::new(complete::list_machines))]
+    remove: Vec<String>,
     /// Approve removing or erasing this machine, although it has the only copy of a volume; may be repeated
     #[arg(long, value_name = "NODE", add = ArgValueCandidates::new(complete::list_machines))]
     lose_volumes: Vec<String>,
@@ -65,6 +68,7 @@ impl ApprovalArgs {
     /// Whether these flags name machines, which all belong to one cluster.
     pub fn names_machines(&self) -> bool {
         !self.nodes.is_empty()
+            || !self.remove.is_empty()
             || !self.lose_volumes.is_empty()
             || self.erase.iter().any(|what| what != "all-new")
     }
@@ -78,12 +82,13 @@ impl ApprovalArgs {
 
     /// These flags as they are typed, each with a space before it.
     pub fn format_flags(&self) -> String {
-        let Self { nodes, erase, lose_volumes, max_affected } = self;
+        let Self { nodes, erase, remove, lose_volumes, max_affected } = self;
         let nodes = nodes.iter().map(|node| format!(" --node {node}"));
         let erase = erase.iter().map(|what| format!(" --erase {what}"));
         let volumes = lose_volumes.iter().map(|node| format!(" --lose-volumes {node}"));
         nodes
             .chain(erase)
+            .chain(remove.iter().map(|node| format!(" --remove {node}")))
             .chain(volumes)
             .chain(max_affected.map(|n| format!(" --max-affected {n}")))
             .collect()
@@ -97,11 +102,20 @@ impl ApprovalArgs {
         history: &History,
         denied: BTreeSet<Risk>,
     ) -> Result<Approval, CliError> {
-        let Self { nodes, erase, lose_volumes, max_affected } = self;
+        let Self { nodes, erase, remove, lose_volumes, max_affected } = self;
         let known = &history.machines.keys().cloned().collect();
         let mut approval = Approval { max_affected: *max_affected, denied, ..Approval::default() };
         for node in nodes {
             approval.nodes.get_or_insert_default().extend(resolve_machine_names(cluster, known, node)?);
+        }
+        for node in remove {
+            let name = resolve_machine_name(cluster, known, node)?;
+            // For a machine that stays, this would approve an interruption or another role.
+            if !cluster.machines.contains_key(&name)
+                || history.machines.get(&name).is_some_and(|it| it.delete)
+            {
+                approval.approved.insert(name, Risk::Removes);
+            }
         }
         for node in lose_volumes {
             approval.lose_volumes.insert(resolve_machine_name(cluster, known, node)?);

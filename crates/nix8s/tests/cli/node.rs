@@ -72,7 +72,7 @@ fn a_deleted_machine_is_removed_stays_away_and_can_join_again() {
     project.write("nix8s.yaml", format!("{SMALL}policy: {{ remove: true }}\n").as_bytes());
     let ran = project.run(&["node", "delete", "w2", "--simulate"]);
     insta::assert_snapshot!(ran.all());
-    assert!(project.run(&["node", "show", "w2", "--simulate"]).stdout.contains("node undelete"));
+    assert!(project.run(&["node", "show", "w2", "--simulate"]).stdout.contains("node delete --cancel"));
     assert!(project.run(&["plan", "--simulate"]).stdout.contains("delete-node:prod-w2"));
     assert_eq!(project.run(&["apply", "--simulate", "--yes"]).code, 0);
     let stage = |project: &Project| {
@@ -387,4 +387,18 @@ fn every_request_for_a_machine_is_cancelled_with_the_same_flag() {
         assert_eq!(plans["plans"][0]["steps"], serde_json::json!([]), "{verb}");
         assert_eq!(list_wait_kinds(&project), [""; 0], "{verb}");
     }
+    run_checked(&project, "node reinstall w1 --simulate");
+    assert_ne!(project.run(&["node", "replace", "w1", "--cancel", "--simulate"]).code, 0);
+}
+
+#[test]
+fn a_script_approves_the_removal_of_one_machine() {
+    let project = Project::new(SMALL);
+    for line in ["apply --yes", "node delete w1", "node delete w2"] {
+        run_checked(&project, &format!("{line} --simulate"));
+    }
+    assert_eq!(project.run(&["apply", "--simulate", "--yes", "--remove", "w2"]).code, 4);
+    let status = project.run(&["status", "--simulate", "-o", "json"]).json();
+    let is_removed = |name: &str| status["clusters"][0]["machines"][name]["stage"] == "gone";
+    assert_eq!(["prod-w1", "prod-w2"].map(is_removed), [false, true], "{status}");
 }

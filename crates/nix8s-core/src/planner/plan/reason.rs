@@ -356,7 +356,7 @@ add_upkeep_reasons! {
     [NeedsApproval] InterruptionNeedsApproval { name: MachineName }
         "{name} would be interrupted, which needs approval: {}" => AllowByPolicy { key: "interrupt" };
     [NeedsApproval] RemovalNeedsApproval { name: MachineName }
-        "{name} would be removed, which needs approval: {}" => AllowByPolicy { key: "remove" };
+        "{name} would be removed, which needs approval: {}" => AllowRemoval { machine: name };
     [NeedsApproval] MayBeRunning { name: MachineName }
         "{name} may be a running member that this computer cannot reach: if the cluster is new, `--erase all-new` lets your script create it";
     [NeedsApproval] ErasingNeedsApproval { name: MachineName }

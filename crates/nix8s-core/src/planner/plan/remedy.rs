@@ -44,6 +44,7 @@ sentences! {
     AcceptChangedKey { machine: String, fingerprint: String } "run again with `--accept-host-key {machine}={fingerprint}`";
     AcceptNewKey { machine: String, fingerprint: String } "run again with `--accept-host-key {machine}={fingerprint}`, or set `ssh.hostKey`";
     AllowErasure { machine: String } "`--erase {machine}`, or `nix8s apply` on a terminal without --yes";
+    AllowRemoval { machine: String } "add `--remove {machine}`, set `policy.remove: true`, or run `nix8s apply` on a terminal without --yes";
     AllowAffected { count: String } "name machines with --node, or approve all with `--max-affected {count}`";
     AllowRoleChange { machine: String } "add `--node {machine}` to approve removing it and joining it again";
 
@@ -86,6 +87,7 @@ impl Remedy {
             Self::AcceptChangedKey { machine, fingerprint } | Self::AcceptNewKey { machine, fingerprint } => {
                 format!("--accept-host-key {machine}={fingerprint}")
             }
+            Self::AllowRemoval { machine } => format!("--remove {machine}"),
             Self::AllowAffected { count } => format!("--max-affected {count}"),
             Self::AllowRoleChange { machine } => format!("--node {machine}"),
             _ => return None,
