@@ -42,7 +42,16 @@ pub fn group_commands() -> Command {
     let template = format!(
         "{{about-with-newline}}\n{{usage-heading}} {{usage}}\n\n{groups}{style}Options:{style:#}\n{{options}}{{after-help}}"
     );
-    all.help_template(template)
+    // A command's own option takes the place of a global option with the same name.
+    let hidden: Vec<_> =
+        all.get_arguments().filter(|arg| arg.is_global_set()).map(|arg| arg.clone().hide(true)).collect();
+    all.help_template(template).mut_subcommands(|command| mention_global_options(command.args(&hidden)))
+}
+
+fn mention_global_options(command: Command) -> Command {
+    const GLOBAL: &str = "Global options, such as --config, --simulate, -o json and -v: see `nix8s --help`.";
+    let examples = command.get_after_help().map(|text| format!("\n\n{text}")).unwrap_or_default();
+    command.after_help(format!("{GLOBAL}{examples}")).mut_subcommands(mention_global_options)
 }
 
 #[cfg(test)]
