@@ -1,4 +1,4 @@
-//! Links `nix8s-node` statically.
+//! Identifies the build, and links `nix8s-node` statically.
 
 use std::env;
 use std::fs;
@@ -13,11 +13,39 @@ const STATIC_LIBC: &str = "NIX8S_STATIC_LIBC";
 fn main() -> io::Result<()> {
     println!("cargo::rerun-if-changed=build.rs");
     println!("cargo::rerun-if-env-changed={STATIC_LIBC}");
+    println!("cargo::rustc-env=NIX8S_BUILD={}", identify_build());
     let is_glibc = variable("CARGO_CFG_TARGET_OS") == "linux" && variable("CARGO_CFG_TARGET_ENV") == "gnu";
     if is_glibc && !variable("CARGO_CFG_TARGET_FEATURE").contains("crt-static") {
         link_node_statically()?;
     }
     Ok(())
+}
+
+/// The commit of the sources, unless a packager sets `NIX8S_BUILD`.
+fn identify_build() -> String {
+    println!("cargo::rerun-if-env-changed=NIX8S_BUILD");
+    if let Ok(build) = env::var("NIX8S_BUILD") {
+        return build;
+    }
+    // Otherwise every commit would compile all tests again.
+    if variable("PROFILE") != "release" {
+        return "debug".to_owned();
+    }
+    // The sources of an archive may be inside another repository.
+    let ask_git = |line: &str| {
+        let output = Command::new("git")
+            .current_dir("../..")
+            .arg("--git-dir=.git")
+            .args(line.split(' '))
+            .output()
+            .ok()?;
+        output.status.success().then(|| String::from_utf8_lossy(&output.stdout).trim().to_owned())
+    };
+    let log = ask_git("rev-parse --path-format=absolute --git-path logs/HEAD");
+    for path in ["..", "../../nix", "../../templates"].into_iter().chain(log.as_deref()) {
+        println!("cargo::rerun-if-changed={path}");
+    }
+    ask_git("describe --always --dirty --abbrev=10 --exclude=*").unwrap_or_else(|| "unknown".to_owned())
 }
 
 /// NixOS has no dynamic loader where programs of other distributions expect it, so machines need a static program.

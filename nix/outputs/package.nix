@@ -39,6 +39,7 @@ let
     ++ lib.optional forMachines "--bin=nix8s-node";
     env = {
       NIX8S_FLAKE = "path:${src}";
+      NIX8S_BUILD = "nix-${builtins.substring 0 10 (baseNameOf "${src}")}";
     }
     # crates/nix8s/build.rs links only nix8s-node with this directory. As a build input, the static C library would
     # also be linked into build scripts and procedural macros, which then fail (NixOS/nixpkgs#59267).

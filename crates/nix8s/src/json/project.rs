@@ -94,4 +94,6 @@ pub struct ExplainOutput<'a> {
 pub struct VersionOutput<'a> {
     pub version: u32,
     pub nix8s: &'a str,
+    /// The commit that nix8s was built from, or another name of the build.
+    pub build: &'a str,
 }

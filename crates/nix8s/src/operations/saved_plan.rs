@@ -29,7 +29,6 @@ use crate::output::escape_controls;
 use crate::report::changed::SHARED;
 use crate::report::names::pluralise;
 
-const RELEASE: &str = env!("CARGO_PKG_VERSION");
 const PLAN_AGAIN: &str = "Save a new plan with `nix8s plan --out FILE`, and review it.";
 
 /// How many differences are listed before the rest is only counted.
@@ -85,7 +84,8 @@ pub fn write_plan(
     clusters: BTreeMap<ClusterName, SavedCluster>,
 ) -> Result<String, CliError> {
     let plan = SavedPlan {
-        nix8s: RELEASE.to_owned(),
+        nix8s: env!("CARGO_PKG_VERSION").to_owned(),
+        build: env!("NIX8S_BUILD").to_owned(),
         at: Timestamp::now(),
         is_simulated: cx.global.simulate,
         flags: flags.list_machine_flags(),
@@ -115,10 +115,6 @@ pub fn open_plan(
         CliError::new(ErrorKind::File, format!("could not read the saved plan {file}")).because(error)
     })?;
     let mut plan = SavedPlan::decode(&bytes).map_err(|error| refuse(error.to_string()).hint(PLAN_AGAIN))?;
-    if plan.nix8s != RELEASE {
-        return Err(refuse(format!("was saved by nix8s {}, and this is nix8s {RELEASE}", plan.nix8s))
-            .hint(PLAN_AGAIN));
-    }
     match (plan.is_simulated, cx.global.simulate) {
         (true, false) => {
             return Err(refuse("is a plan for simulated machines".to_owned())

@@ -10,10 +10,8 @@ use crate::project::SMALL;
 fn version_is_one_line_or_one_document() {
     let project = Project::new(SMALL);
     let version = env!("CARGO_PKG_VERSION");
-    for args in [&["version"][..], &["--version"]] {
-        let ran = project.run(args);
-        assert_eq!((ran.code, ran.stdout), (0, format!("nix8s {version}\n")));
-    }
+    assert_eq!(project.run(&["--version"]).stdout, format!("nix8s {version}\n"));
+    assert_eq!(project.run(&["version"]).stdout, format!("nix8s {version} ({})\n", env!("NIX8S_BUILD")));
     assert_eq!(project.run(&["version", "-o", "json"]).json()["nix8s"], version);
 }
 

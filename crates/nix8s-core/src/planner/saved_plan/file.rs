@@ -23,6 +23,9 @@ const VERSION: u64 = 1;
 pub struct SavedPlan {
     /// The release of nix8s that made the plan.
     pub nix8s: String,
+    /// The build of that release. Another build may apply the plan, as long as it finds the same steps.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub build: String,
     /// When the plan was made.
     pub at: Timestamp,
     /// Whether the plan is for simulated machines.

@@ -96,6 +96,7 @@ fn collect_versions(facts: &Facts) -> Value {
     json!({
         "version": 1,
         "nix8s": env!("CARGO_PKG_VERSION"),
+        "build": env!("NIX8S_BUILD"),
         "at": facts.at,
         "system": host.sysname().to_string_lossy(),
         "release": host.release().to_string_lossy(),
