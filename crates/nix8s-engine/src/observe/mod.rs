@@ -108,7 +108,13 @@ pub async fn observe(
     }
     seen.apply_hold();
     workloads::add_workloads(world, &mut seen).await;
-    if let Some(hold) = journal.history().hold.as_ref().filter(|_| seen.history.hold.is_none()) {
+    if let Some(hold) = journal.history().hold.as_ref().filter(|_| seen.history.hold.is_none())
+        && let Some(wanted) = seen.wanted.as_option()
+        && hold
+            .machines
+            .iter()
+            .any(|(name, held)| wanted.get(name).is_some_and(|it| it.path != held.system.path))
+    {
         let text = format!(
             "the configuration has changed, so this plan ends the hold at run {}: all machines get the configured systems, including \
              the changes that were rolled back",
