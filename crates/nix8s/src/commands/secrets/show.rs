@@ -61,16 +61,18 @@ enum Name {
 }
 
 impl FromStr for Name {
-    type Err = UnknownSecretName;
+    type Err = String;
 
-    fn from_str(text: &str) -> Result<Self, UnknownSecretName> {
+    fn from_str(text: &str) -> Result<Self, String> {
         if text.starts_with(FORMER_TOKEN_PREFIX) {
             return Ok(Self::FormerToken(text.to_owned()));
         }
         if text.starts_with(USER_PREFIX) {
             return Ok(Self::User(text.to_owned()));
         }
-        text.parse().map(Self::Secret)
+        text.parse().map(Self::Secret).map_err(|error: UnknownSecretName| {
+            format!("{error}; for a secret of `secrets set`, write {USER_PREFIX}{text}")
+        })
     }
 }
 
