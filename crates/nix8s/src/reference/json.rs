@@ -30,12 +30,16 @@ pub fn build_schema() -> Value {
 /// Renders the reference page.
 pub fn render_page(schema: &Value) -> String {
     let mut page = include_str!("json.txt").to_owned();
+    let mut commands = BTreeMap::<&str, Vec<String>>::new();
     for (command, names) in schema["x-commands"].as_object().into_iter().flatten() {
         for name in names.as_array().into_iter().flatten().filter_map(Value::as_str) {
-            let description =
-                super::escape_table_cell(schema["$defs"][name]["description"].as_str().unwrap_or_default());
-            page.push_str(&format!("| `{command}` | `{name}` | {description} |\n"));
+            commands.entry(name).or_default().push(format!("`{command}`"));
         }
+    }
+    for (name, commands) in commands {
+        let description =
+            super::escape_table_cell(schema["$defs"][name]["description"].as_str().unwrap_or_default());
+        page.push_str(&format!("| {} | `{name}` | {description} |\n", commands.join(", ")));
     }
     page
 }

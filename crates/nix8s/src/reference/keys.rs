@@ -55,7 +55,7 @@ pub fn render_page() -> String {
          merging, and [examples/every-key.yaml](../../examples/every-key.yaml) uses every key.\n\nIn a key, `*` is \
          a name that you choose, and `[]` is each item of a list. A default applies if neither the member nor a \
          template sets the key. If the default column is empty, the description gives the default, or the key is \
-         unset. nix8s ignores keys that begin with `x-`.\n\nEach section has an example. The examples are parts of \
+         unset. A duration looks like `90s` or `1h30m`. nix8s ignores keys that begin with `x-`.\n\nEach section has an example. The examples are parts of \
          one valid configuration.\n"
     );
     let defaults = Defaults::resolve();
@@ -100,10 +100,12 @@ fn find_section_title(parts: &[Section], name: &str) -> &'static str {
 }
 
 fn write_row(out: &mut String, name: &str, KeyAtPath { path, key, about }: &KeyAtPath, defaults: &Defaults) {
-    let kind = match validate::describe_kind(&key.kind) {
-        kind if kind.ends_with("and holds a map") => "a map by name".to_owned(),
-        kind => kind,
-    };
+    let kind = validate::describe_kind(&key.kind);
+    // The rows of its keys follow, so a map needs a row only if it has more than a title to say.
+    if kind == "a map" && !key.kind.keys().is_empty() && !about.is_some_and(|text| text.contains(". ")) {
+        return;
+    }
+    let kind = shorten_kind(&kind);
     // Resolution moves the settings of templates into the members, so the default is looked up there.
     let asked = path.replacen("nodes.*.", "clusters.*.members.*.", 1);
     let default = defaults.find_default(&asked, key).map(|value| format!("`{value}`")).unwrap_or_default();
@@ -120,6 +122,24 @@ fn write_row(out: &mut String, name: &str, KeyAtPath { path, key, about }: &KeyA
         escape_table_cell(&what)
     )
     .expect("a string can be written to");
+}
+
+/// Drops the examples from the description of a type, because each section has its own.
+fn shorten_kind(kind: &str) -> String {
+    if let Some((_, value)) = kind.split_once(", and each value is ") {
+        return format!("a map, each value {}", shorten_kind(value));
+    }
+    let common = [
+        "a duration such as 90s, 5m or 1h30m",
+        "a path such as ./keys/deploy or /etc/key",
+        "an absolute path such as /var/backups",
+        "an IP address such as 192.168.1.10",
+        "a user name such as root",
+        "an SSH public key such as ssh-ed25519 AAAA…",
+    ];
+    common
+        .iter()
+        .fold(kind.to_owned(), |kind, long| kind.replace(long, long.split(" such as").next().unwrap_or(long)))
 }
 
 fn write_older_spellings(out: &mut String, older: &[Row]) {

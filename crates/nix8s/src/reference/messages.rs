@@ -18,7 +18,8 @@ use crate::explain::build_all_pages;
 pub fn render_page() -> String {
     let mut out = format!(
         "# Messages\n\n{GENERATED_NOTICE}\n\nThis page lists [configuration problems](#problems), [command errors](#errors) and \
-         [blocked steps](#blocked-steps). In the examples, `-` marks the mistake or the message, and `+` marks the fix.\n"
+         [blocked steps](#blocked-steps). In the examples, `-` marks the mistake or the message, and `+` marks the fix. `nix8s explain CODE` shows \
+         the whole example.\n"
     );
     let sections = [
         ("Problems", PROBLEMS.to_owned(), PageKind::Code),
@@ -101,10 +102,10 @@ fn render_example_lines(example: &Example) -> Vec<String> {
                 if documents.len() > 1 {
                     lines.push(marked(" ", &format!("# {name}")));
                 }
-                lines.extend(document.iter().map(|line| match line {
-                    Line::Kept(text) => marked(" ", text),
-                    Line::Wrong(text) => marked("-", text),
-                    Line::Right(text) => marked("+", text),
+                lines.extend(document.iter().enumerate().filter_map(|(at, line)| match line {
+                    Line::Kept(text) => is_above_change(text, &document[at + 1..]).then(|| marked(" ", text)),
+                    Line::Wrong(text) => Some(marked("-", text)),
+                    Line::Right(text) => Some(marked("+", text)),
                 }));
             }
             lines
@@ -115,6 +116,16 @@ fn render_example_lines(example: &Example) -> Vec<String> {
         }
         Example::Excerpt(lines) => lines.clone(),
     }
+}
+
+/// Whether a changed line is nested in this line. `nix8s explain` also shows the other lines.
+fn is_above_change(text: &str, following: &[Line]) -> bool {
+    let indent = |text: &str| text.len() - text.trim_start().len();
+    let is_nested = |line: &&Line| {
+        let (Line::Kept(other) | Line::Wrong(other) | Line::Right(other)) = line;
+        indent(other) > indent(text)
+    };
+    following.iter().take_while(is_nested).any(|line| !matches!(line, Line::Kept(_)))
 }
 
 #[test]
