@@ -418,6 +418,12 @@ const SIMULATED_COMMANDS: &[&str] = &[
     "secrets rotate",
 ];
 
+/// Whether a command line reaches real machines unless it has `--simulate`.
+pub fn takes_simulate(line: &str) -> bool {
+    line.strip_prefix("nix8s ")
+        .is_some_and(|rest| SIMULATED_COMMANDS.iter().any(|words| rest.starts_with(words)))
+}
+
 /// Changes the commands in a string for simulated machines: `nix8s apply` becomes `nix8s apply --simulate`.
 fn add_simulate_flags(text: &str) -> Cow<'_, str> {
     if !text.contains("`nix8s ") {
@@ -426,9 +432,7 @@ fn add_simulate_flags(text: &str) -> Cow<'_, str> {
     let parts: Vec<&str> = text.split('`').collect();
     let mut out = String::with_capacity(text.len() + 32);
     for (at, part) in parts.iter().enumerate() {
-        let command = part.strip_prefix("nix8s ").filter(|_| at % 2 == 1 && at + 1 < parts.len());
-        let is_both =
-            command.is_some_and(|rest| SIMULATED_COMMANDS.iter().any(|words| rest.starts_with(words)));
+        let is_both = at % 2 == 1 && at + 1 < parts.len() && takes_simulate(part);
         let has_flag = part.contains("--simulate")
             || parts.get(at + 1).is_some_and(|next| next.starts_with(" without --simulate"));
         out.push_str(part);

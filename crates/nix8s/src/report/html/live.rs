@@ -119,7 +119,7 @@ fn render_cluster_details(page: &Page<'_>, boots: &[BootingMachine]) -> Markup {
         (render_state(page))
         (parts::render_plan(page.overview, page.plan))
         (render_network_boot(boots))
-        (render_history(page.runs))
+        (super::adapt_commands(page, render_history(page.runs)))
     }
 }
 

@@ -47,7 +47,7 @@ pub fn render_machine_page(
             (render_age(page))
         }
         main {
-            (render_problems(&health::list_problems_near(overview, name)))
+            (super::adapt_commands(page, render_problems(&health::list_problems_near(overview, name))))
             @if let Some(health) = health { (render_resources(health)) }
             @if let Some(health) = health.filter(|health| !health.conditions.is_empty()) {
                 h2 { "Conditions of the Node" }

@@ -28,6 +28,7 @@ use nix8s_core::value::size::format_duration;
 use nix8s_engine::state::overview::Overview;
 
 use crate::output::escape_controls;
+use crate::output::takes_simulate;
 use crate::report::history::Run;
 use crate::report::names::pluralise;
 use crate::report::status;
@@ -130,18 +131,33 @@ pub fn render_cluster(page: &Page<'_>) -> Markup {
     html! {
         (render_state(page))
         (parts::render_plan(page.overview, page.plan))
-        (render_history(page.runs))
+        (adapt_commands(page, render_history(page.runs)))
     }
 }
 
 /// The problems of a cluster, its blocked steps and its machines.
 fn render_state(page: &Page<'_>) -> Markup {
     let problems: Vec<_> = page.overview.health.iter().flat_map(|health| &health.problems).collect();
-    html! {
+    let state = html! {
         (health::render_problems(&problems))
         (parts::render_waits(page.overview))
         (parts::render_machines(page))
+    };
+    adapt_commands(page, state)
+}
+
+/// Adds `--simulate` to the commands on the page of a simulation, because a user who copies them would reach the real cluster.
+fn adapt_commands(page: &Page<'_>, markup: Markup) -> Markup {
+    if !page.is_simulated {
+        return markup;
     }
+    let adapt = |part: &str| match part.split_once("</code>") {
+        Some((line, rest)) if takes_simulate(line) && !line.contains("--simulate") => {
+            format!("{line} --simulate</code>{rest}")
+        }
+        _ => part.to_owned(),
+    };
+    PreEscaped(markup.0.split("<code>").map(adapt).collect::<Vec<_>>().join("<code>"))
 }
 
 fn render_history(runs: &[Run]) -> Markup {
