@@ -28,6 +28,16 @@ in
     };
   };
 
+  "a package that does not exist" = member { packages = [ "no-such-package" ]; };
+
+  "disks of a Staged Hive that must be kept" = member {
+    profiles = [ "staged-hive" ];
+    nixos.partitioning = {
+      enable_disko = true;
+      additional_disko.devices.disk.other.device = "/dev/sdb";
+    };
+  };
+
   "a layout of one's own that is not there" = member { install.profile = "custom"; };
 
   "other disks than those of the document" = member {
