@@ -144,3 +144,13 @@ fn a_new_mainboard_of_the_only_control_plane_needs_one_command() {
     run_checked(&project, "simulate replace w1");
     assert_eq!(run(&project, "node accept w1 --simulate").code, 1);
 }
+
+#[test]
+fn a_data_disk_under_the_name_of_the_added_disk_is_not_called_new() {
+    let project = install();
+    add_disk(&project);
+    with_disks(&project, |disks| {
+        (disks[1].paths[0], disks[2].paths[0]) = ("/dev/sdc".to_owned(), "/dev/sdb".to_owned())
+    });
+    assert_is_blocked(&project, "disk-name-is-unreliable");
+}

@@ -150,7 +150,10 @@ impl Disk {
             Some(DiskRole::Unfinished) => "the partition nix8s-new".to_owned(),
             Some(DiskRole::System) | None => self.describe_content(),
         };
-        format!("{} ({}, with {content})", self.find_lasting_path(), format_size(self.size))
+        let path = self.find_lasting_path();
+        let now = self.list_permanent_paths().find(|name| *name != path && !name.starts_with("/dev/disk/"));
+        let now = now.map(|name| format!("now {name}, ")).unwrap_or_default();
+        format!("{path} ({now}{}, with {content})", format_size(self.size))
     }
 
     /// The best path to write into a configuration. A disk without a serial number has at least the path of its slot.

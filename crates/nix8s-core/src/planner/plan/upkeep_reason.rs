@@ -52,19 +52,20 @@ macro_rules! add_upkeep_reasons {
          write that disk's /dev/disk/by-id path";
     [WrongHardware] DiskNameIsUnreliable { name: MachineName, path: String, has: List }
         "{path} of {name} may not be the disk that it was at the installation. Write these paths under `install`, with the data disks in the \
-         order of their partitions: {has}";
+         order of their partitions, and blank disks last: {has}. To replace a data disk, disconnect it first. To move a data disk up in the list, \
+         rename its partition with `sgdisk --change-name=1:nix8s-dataN DISK`";
     [WrongHardware] DataDiskIsMissing { name: MachineName, path: String, has: List }
         "the data disk {path} of {name} is missing: connect it and reboot, or correct `install.disks.data`. If a blank disk has replaced it, \
          write its path from this list, and run {}. The machine has {has}" => AcceptHardware { machine: name };
     [WrongHardware] DataDiskIsNotBlank { name: MachineName, path: String, has: List }
-        "the new data disk {path} of {name} is not blank: correct `install.disks.data`, or erase the disk yourself with `wipefs --all`. The \
-         machine has {has}";
+        "the new data disk {path} of {name} is not blank: correct `install.disks.data`. The machine has {has}. If nothing needs the data on that \
+         disk, erase it yourself with `wipefs --all`";
     [WrongHardware] DataDiskIsAmbiguous { name: MachineName, path: String, has: List }
         "two disks of {name} could be the data disk {path}: disconnect one of them, or name a blank disk by its /dev/disk/by-path path. The \
          machine has {has}";
-    [WrongHardware] DataDiskIsOfAnother { name: MachineName, path: String }
+    [WrongHardware] DataDiskIsOfAnother { name: MachineName, path: String, has: List }
         "the data disk {path} of {name} is not in that machine's record, and may belong to another member: take it out, or use it with its \
-         data after {}" => AcceptHardware { machine: name };
+         data after {}. The machine has {has}" => AcceptHardware { machine: name };
     [WrongHardware] DataPoolChanges { name: MachineName, path: String }
         "nix8s does not make this change to the pool nix8sdata of {name}: undo the change, or add or remove {path} by hand, as the manual's \
          page on disks describes";

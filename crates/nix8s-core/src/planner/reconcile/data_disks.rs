@@ -39,7 +39,7 @@ pub(super) fn plan(cx: &PlanContext<'_>, view: &MachineView<'_>, out: &mut PlanB
             DiskProblem::Missing => Reason::DataDiskIsMissing { name, path, has },
             DiskProblem::NotBlank => Reason::DataDiskIsNotBlank { name, path, has },
             DiskProblem::Ambiguous => Reason::DataDiskIsAmbiguous { name, path, has },
-            DiskProblem::Stranger => Reason::DataDiskIsOfAnother { name, path },
+            DiskProblem::Stranger => Reason::DataDiskIsOfAnother { name, path, has },
             DiskProblem::Pool => Reason::DataPoolChanges { name, path },
         }
     } else if view.class != ChangeClass::Same {

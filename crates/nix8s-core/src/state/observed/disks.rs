@@ -230,6 +230,10 @@ impl Probe {
             self.find_disk(path).filter(|_| recorded().next().is_none()).ok_or(DiskProblem::Missing)?;
         let table = self.derive_table(number, disk);
         let is_begun = disk.details.role == Some(DiskRole::Unfinished) && disk.details.table == table;
+        // The user must never be advised to wipe a disk that the machine uses.
+        if record.iter().any(|it| Some(it.role) == disk.details.role && it.table == disk.details.table) {
+            return Err(DiskProblem::Moved);
+        }
         if disk.details.is_unusable || (disk.content != DiskContent::Empty && !is_begun) {
             return Err(DiskProblem::NotBlank);
         }
