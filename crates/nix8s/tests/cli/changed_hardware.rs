@@ -154,3 +154,19 @@ fn a_data_disk_under_the_name_of_the_added_disk_is_not_called_new() {
     });
     assert_is_blocked(&project, "disk-name-is-unreliable");
 }
+
+#[test]
+fn a_foreign_disk_with_the_serial_number_of_the_system_disk_is_not_erased() {
+    let project = install();
+    run_checked(&project, "simulate new-disk w1");
+    let ceph = Content::Foreign("ceph".to_owned());
+    let link = with_disks(&project, |disks| {
+        let paths = vec!["/dev/sdc".to_owned(), disks[0].paths.remove(1)];
+        disks.push(SimDisk { paths, content: ceph.clone(), ..disks[0].clone() });
+        disks[2].paths[1].clone()
+    });
+    edit_configuration(&project, "{ data:", &format!("{{ main: {link}, data:"));
+    assert_is_blocked(&project, "disk-has-twin");
+    assert_ne!(run(&project, &format!("{APPLY} --erase w1:foreign")).code, 0);
+    assert_eq!(list_contents(&project)[2], ceph);
+}

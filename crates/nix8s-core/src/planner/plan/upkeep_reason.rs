@@ -54,6 +54,8 @@ macro_rules! add_upkeep_reasons {
         "{path} of {name} may not be the disk that it was at the installation. Write these paths under `install`, with the data disks in the \
          order of their partitions, and blank disks last: {has}. To replace a data disk, disconnect it first. To move a data disk up in the list, \
          rename its partition with `sgdisk --change-name=1:nix8s-dataN DISK`";
+    [WrongHardware] DiskHasTwin { name: MachineName, path: String, has: List }
+        "two disks of {name} have the serial number of {path}, so nothing is erased by that path. Write one of these paths under `install`: {has}";
     [WrongHardware] DataDiskIsMissing { name: MachineName, path: String, has: List }
         "the data disk {path} of {name} is missing: connect it and reboot, or correct `install.disks.data`. If a blank disk has replaced it, \
          write its path from this list, and run {}. The machine has {has}" => AcceptHardware { machine: name };

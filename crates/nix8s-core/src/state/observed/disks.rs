@@ -85,6 +85,18 @@ impl Probe {
         self.hardware.disks.iter().find(|disk| disk.has_path(path))
     }
 
+    /// Whether another disk has the same serial number.
+    pub fn has_twin(&self, disk: &Disk) -> bool {
+        !disk.serial.is_empty()
+            && self.list_real_disks().filter(|other| other.serial == disk.serial).nth(1).is_some()
+    }
+
+    /// Whether a by-id path is made of a serial number that two disks have, so that either disk may get the path.
+    pub fn is_path_of_twins(&self, path: &str) -> bool {
+        let is_world_wide_name = ["/wwn-", "/scsi-3", "/nvme-eui."].iter().any(|kind| path.contains(kind));
+        !may_move(path) && !is_world_wide_name && self.find_disk(path).is_some_and(|disk| self.has_twin(disk))
+    }
+
     fn list_disks_for(&self, role: DiskRole) -> impl Iterator<Item = &Disk> {
         self.list_real_disks().filter(move |disk| disk.details.role == Some(role))
     }
@@ -237,9 +249,7 @@ impl Probe {
         if disk.details.is_unusable || (disk.content != DiskContent::Empty && !is_begun) {
             return Err(DiskProblem::NotBlank);
         }
-        let mut twins =
-            self.list_real_disks().filter(|other| !disk.serial.is_empty() && other.serial == disk.serial);
-        if twins.nth(1).is_some() && !path.starts_with("/dev/disk/by-path/") {
+        if self.has_twin(disk) && !path.starts_with("/dev/disk/by-path/") {
             return Err(DiskProblem::Ambiguous);
         }
         Ok(Some(NewDataDisk { number, path: path.to_owned(), table, disk: disk.clone() }))

@@ -43,7 +43,7 @@ impl Probe {
         let wanted = configured.main.as_deref().filter(|path| {
             configured.mirror.is_none()
                 && configured.rule.is_none()
-                && !(may_move(path) && self.has_labelled_disks())
+                && !((may_move(path) || self.is_path_of_twins(path)) && self.has_labelled_disks())
         })?;
         let disks = &self.hardware.disks;
         let has = |disk: &Disk, path: &str| disk.paths.iter().any(|known| known == path);

@@ -57,12 +57,25 @@ pub fn find_unresolved_rule(view: &MachineView<'_>) -> Option<Reason> {
 /// Reports that a configured name may lead to another disk than at the machine's installation, so that nothing is erased by that name.
 pub fn find_unreliable_name(cx: &Facts<'_>, view: &MachineView<'_>) -> Option<Reason> {
     let (disks, probe) = (&view.machine?.disks, view.probe?);
+    let has_foreign_data =
+        |path| probe.find_disk(path).is_some_and(|disk| disk.content == DiskContent::Foreign);
+    if let Some((path, _)) =
+        list_roles(disks).find(|(path, _)| probe.is_path_of_twins(path) && has_foreign_data(path))
+    {
+        return Some(Reason::DiskHasTwin {
+            name: view.name.clone(),
+            path: path.to_owned(),
+            has: list_candidates(probe),
+        });
+    }
     if !view.was_provisioned() && !view.has_our_mark(cx.cluster) {
         return None;
     }
     let gives_all_up = cx.approved_erase_scope(view.name) == Some(EraseScope::All);
     let is_recorded = |disk: &Disk| {
-        !disk.serial.is_empty() && view.recorded_disks().iter().any(|it| it.serial == disk.serial)
+        !disk.serial.is_empty()
+            && !probe.has_twin(disk)
+            && view.recorded_disks().iter().any(|it| it.serial == disk.serial)
     };
     let (path, _) = list_roles(disks).filter(|(path, _)| may_move(path)).find(|(path, role)| match probe
         .find_disk(path)
@@ -89,14 +102,11 @@ pub fn find_unreliable_name(cx: &Facts<'_>, view: &MachineView<'_>) -> Option<Re
 /// Describes all disks of a machine with their content.
 pub fn list_candidates(probe: &Probe) -> List {
     let describe = |disk: &Disk| {
-        let has_twin = probe.list_real_disks().filter(|other| other.serial == disk.serial).nth(1).is_some();
         // Either twin may get the path that is made of their serial number.
-        let paths = disk
-            .paths
-            .iter()
-            .filter(|path| may_move(path) || !has_twin || disk.serial.is_empty())
-            .cloned()
-            .collect();
+        let is_hidden = |path: &str| {
+            !may_move(path) && probe.has_twin(disk) && disk.paths.iter().any(|other| may_move(other))
+        };
+        let paths = disk.paths.iter().filter(|path| !is_hidden(path)).cloned().collect();
         Disk { paths, ..disk.clone() }.describe_as_candidate()
     };
     probe.list_real_disks().map(describe).collect()
