@@ -170,3 +170,18 @@ fn a_foreign_disk_with_the_serial_number_of_the_system_disk_is_not_erased() {
     assert_ne!(run(&project, &format!("{APPLY} --erase w1:foreign")).code, 0);
     assert_eq!(list_contents(&project)[2], ceph);
 }
+
+#[test]
+fn a_reinstallation_takes_another_data_disk_only_after_the_user_says_so() {
+    for content in [Content::Empty, Content::Managed("other".to_owned())] {
+        let project = install();
+        run_checked(&project, "simulate new-disk w1");
+        with_disks(&project, |disks| disks[1].content = content.clone());
+        assert_is_blocked(&project, "data-disk-has-changed");
+        assert_ne!(run(&project, &format!("{APPLY} --erase w1")).code, 0);
+        assert_eq!(list_contents(&project)[1], content);
+        run_checked(&project, "node replace w1 --simulate");
+        run_checked(&project, &format!("{APPLY} --erase w1"));
+        assert!(content == Content::Empty || list_contents(&project)[1] == content);
+    }
+}

@@ -51,11 +51,14 @@ macro_rules! add_upkeep_reasons {
         "{name} uses the disk {is} for what is configured as {path}. If the names have moved, write that path. To change to another disk, \
          write that disk's /dev/disk/by-id path";
     [WrongHardware] DiskNameIsUnreliable { name: MachineName, path: String, has: List }
-        "{path} of {name} may not be the disk that it was at the installation. Write these paths under `install`, with the data disks in the \
+        "{path} of {name} may not be the disk that it was at the installation. Write the right ones of these paths under `install`, with the data disks in the \
          order of their partitions, and blank disks last: {has}. To replace a data disk, disconnect it first. To move a data disk up in the list, \
          rename its partition with `sgdisk --change-name=1:nix8s-dataN DISK`";
     [WrongHardware] DiskHasTwin { name: MachineName, path: String, has: List }
         "two disks of {name} have the serial number of {path}, so nothing is erased by that path. Write one of these paths under `install`: {has}";
+    [WrongHardware] DataDiskHasChanged { name: MachineName, path: String, has: List }
+        "{name} is not reinstalled, because its data disk {path} is missing, or another disk has its label. The machine has {has}. Connect only the \
+         right disk. If that disk is lost, run {}, or {} if the system disk is lost too" => AcceptHardware { machine: name }, Replace { machine: name };
     [WrongHardware] DataDiskIsMissing { name: MachineName, path: String, has: List }
         "the data disk {path} of {name} is missing: connect it and reboot, or correct `install.disks.data`. If a blank disk has replaced it, \
          write its path from this list, and run {}. The machine has {has}" => AcceptHardware { machine: name };

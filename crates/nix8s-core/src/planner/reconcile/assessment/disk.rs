@@ -1,5 +1,7 @@
 //! Whether a machine has the disks that its installation needs.
 
+use std::collections::BTreeSet;
+
 use super::facts::Facts;
 use super::view::MachineView;
 use crate::model::EraseScope;
@@ -7,6 +9,8 @@ use crate::model::InstallPhase;
 use crate::model::List;
 use crate::model::hardware::Disk;
 use crate::model::hardware::DiskContent;
+use crate::model::hardware::DiskRole;
+use crate::model::hardware::RecordedDisk;
 use crate::planner::plan::DiskSizes;
 use crate::planner::plan::Reason;
 use crate::state::observed::Os;
@@ -54,8 +58,35 @@ pub fn find_unresolved_rule(view: &MachineView<'_>) -> Option<Reason> {
     }
 }
 
+/// Reports that an installation might erase the wrong disk, or bring the machine back without its data.
+pub fn find_doubtful_disk(cx: &Facts<'_>, view: &MachineView<'_>) -> Option<Reason> {
+    find_unreliable_name(cx, view).or_else(|| find_changed_data_disk(cx, view))
+}
+
+/// An installation starts a new record, and takes whichever data disks it finds.
+fn find_changed_data_disk(cx: &Facts<'_>, view: &MachineView<'_>) -> Option<Reason> {
+    let (disks, probe) = (&view.machine?.disks, view.probe?);
+    if cx.approved_erase_scope(view.name) == Some(EraseScope::All) {
+        return None;
+    }
+    let present = probe.list_labelled_disks();
+    let (path, _) =
+        list_roles(disks).filter(|(_, role)| matches!(role, DiskRole::Data(_))).find(|(_, role)| {
+            let list_tables = |all: &[RecordedDisk]| {
+                BTreeSet::from_iter(all.iter().filter(|it| it.role == *role).map(|it| it.table.clone()))
+            };
+            let recorded = list_tables(view.recorded_disks());
+            !recorded.is_empty() && recorded != list_tables(&present)
+        })?;
+    Some(Reason::DataDiskHasChanged {
+        name: view.name.clone(),
+        path: path.to_owned(),
+        has: list_candidates(probe),
+    })
+}
+
 /// Reports that a configured name may lead to another disk than at the machine's installation, so that nothing is erased by that name.
-pub fn find_unreliable_name(cx: &Facts<'_>, view: &MachineView<'_>) -> Option<Reason> {
+fn find_unreliable_name(cx: &Facts<'_>, view: &MachineView<'_>) -> Option<Reason> {
     let (disks, probe) = (&view.machine?.disks, view.probe?);
     let has_foreign_data =
         |path| probe.find_disk(path).is_some_and(|disk| disk.content == DiskContent::Foreign);
@@ -103,9 +134,8 @@ pub fn find_unreliable_name(cx: &Facts<'_>, view: &MachineView<'_>) -> Option<Re
 pub fn list_candidates(probe: &Probe) -> List {
     let describe = |disk: &Disk| {
         // Either twin may get the path that is made of their serial number.
-        let is_hidden = |path: &str| {
-            !may_move(path) && probe.has_twin(disk) && disk.paths.iter().any(|other| may_move(other))
-        };
+        let is_hidden =
+            |path: &str| probe.is_path_of_twins(path) && disk.paths.iter().any(|other| may_move(other));
         let paths = disk.paths.iter().filter(|path| !is_hidden(path)).cloned().collect();
         Disk { paths, ..disk.clone() }.describe_as_candidate()
     };

@@ -12,7 +12,7 @@ pub fn find_install_block(cx: &Facts<'_>, view: &MachineView<'_>) -> Option<Reas
     let machine =
         view.machine.filter(|machine| machine.install && machine.provisioner.uses_nixos_anywhere())?;
     let name = view.name.clone();
-    if let Some(reason) = super::disk::find_unreliable_name(cx, view) {
+    if let Some(reason) = super::disk::find_doubtful_disk(cx, view) {
         return Some(reason);
     }
     // Without its pod network, the new cluster could not even be upgraded.

@@ -209,7 +209,7 @@ fn explain_needed_erasure(view: &MachineView<'_>, cx: &Machines<'_>) -> Reason {
     let mark = view.probe.and_then(|p| p.mark.as_ref());
     // A machine that still has its system should rather be booted from its disk.
     let is_to_be_erased = mark.is_none() || cx.approved_erase_scope(view.name).is_some();
-    if let Some(reason) = super::disk::find_unreliable_name(cx, view).filter(|_| is_to_be_erased) {
+    if let Some(reason) = super::disk::find_doubtful_disk(cx, view).filter(|_| is_to_be_erased) {
         return reason;
     }
     if let Some((path, disk)) = find_misplaced_data_disk(view) {
