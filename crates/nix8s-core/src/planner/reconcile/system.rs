@@ -32,6 +32,7 @@ use crate::state::build_location::is_built_on_machine;
 use crate::state::effect::Cause;
 use crate::state::effect::Effect;
 use crate::state::observed::NodeState;
+use crate::state::observed::Os;
 use crate::state::observed::System;
 
 /// How often volume replicas are checked while they resynchronise, which takes from seconds to hours.
@@ -77,6 +78,7 @@ pub(super) fn plan(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>) {
         if cx.approved_erase_scope(view.name).is_some()
             && view.history.reinstall.is_none()
             && view.node.is_seen()
+            && view.probe.is_none_or(|probe| probe.os != Os::Installer)
         {
             out.add_wait(Some(view.name), Reason::NothingToErase { name: view.name.clone() });
         }
