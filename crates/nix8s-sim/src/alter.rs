@@ -17,6 +17,7 @@ use crate::world::host::Installed;
 use crate::world::host::KubeState;
 use crate::world::host::Running;
 use crate::world::host::SecretFiles;
+use crate::world::host::SimDisk;
 use crate::world::node::Node;
 
 /// Cuts a machine's power.
@@ -212,6 +213,8 @@ pub fn add_data_disks(world: &mut World, name: &MachineName) -> bool {
         .disks
         .into_iter()
         .filter(|disk| disk.data && host.disk_mut(&disk.paths[0]).is_none())
+        // The serial number follows from the position, which the disk may take over from another disk.
+        .map(|disk| SimDisk { serial: format!("ADD{:X}", crate::random::hash_text(&disk.paths[0])), ..disk })
         .collect();
     host.disks.extend_from_slice(&new);
     !new.is_empty()

@@ -140,7 +140,7 @@ impl Probe {
             return record.to_vec();
         };
         let present = self.list_labelled_disks();
-        let is_kept = |it: &&RecordedDisk| matches!(it.role, DiskRole::Data(number) if number < count || present.contains(it));
+        let is_kept = |it: &&RecordedDisk| matches!(it.role, DiskRole::Data(number) if number < count || present.iter().any(|disk| (disk.role, &disk.table) == (it.role, &it.table)));
         let is_added = |it: &&RecordedDisk| match it.role {
             DiskRole::Data(number) => {
                 number < count

@@ -188,7 +188,7 @@ pub fn digest_settings(
                 &["disko"],
                 &["nixos", "fileSystems"],
             ],
-            &[],
+            &[&"data;".repeat(settings.disks.data.len())],
         ),
         network: section(
             &[&["network"], &["nixos", "networking"]],
