@@ -185,3 +185,15 @@ fn a_reinstallation_takes_another_data_disk_only_after_the_user_says_so() {
         assert!(content == Content::Empty || list_contents(&project)[1] == content);
     }
 }
+
+#[test]
+fn a_move_to_another_network_leaves_a_possible_clone_and_a_paused_machine_alone() {
+    for incident in ["simulate new-mainboard w1", "node drain w1 --simulate"] {
+        let project = install();
+        run_checked(&project, "backup now --simulate");
+        run_checked(&project, incident);
+        run(&project, APPLY);
+        let moved = run(&project, "restore prod --from newest --renumber --confirm prod --simulate");
+        assert!(moved.code != 0 && moved.stdout.is_empty(), "{}", moved.all());
+    }
+}

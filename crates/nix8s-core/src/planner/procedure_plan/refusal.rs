@@ -146,7 +146,8 @@ impl Refusal {
             Self::KeysDiffer => "Copy the newest `encryption-provider-config` file to all control planes.".to_owned(),
             Self::WouldStayNewer(name) => format!("Start the machine again; or, if it is gone for good, run {}.", offer(lost(name))),
             Self::MayRollBack(_) => "Wait a few minutes until the machine has rolled back, or reboot it. Then run the same command again.".to_owned(),
-            Self::CannotMove { .. } => "Every member must have its new address (`ip address add`), and only the network may have changed in the configuration.".to_owned(),
+            Self::CannotMove { .. } => "Every member must have its new address (`ip address add`), and only the network may have changed in the configuration. \
+                To move without a worker, set its `skip: true`.".to_owned(),
             Self::NoEarlierSystem { .. } => "`nix8s plan` shows what is wrong with the configuration.".to_owned(),
             Self::NotReturned(_) => format!("Nothing was changed. Run {} first.", offer(Remedy::Apply)),
             Self::NoCluster => format!("{} installs the cluster.", offer(Remedy::Apply)),

@@ -17,6 +17,7 @@ use crate::planner::plan::Purpose;
 use crate::secret::procedure::ProcedureAction;
 use crate::state::effect::Effect;
 use crate::state::observed::Observed;
+use crate::state::observed::ObservedNode;
 use crate::state::observed::Probe;
 use crate::state::observed::System;
 use crate::state::roster::Roster;
@@ -97,7 +98,18 @@ fn find_obstacle(
         || running.layout.as_ref().is_some_and(|_| running.layout != system.layout)
         || foundations.is_some_and(|(wanted, is)| wanted.find_difference(is).is_some())
         || (probe.datastore && machine.role != Role::ControlPlane);
+    let known = seen.history.machines.get(&machine.name);
+    let uuid = known.and_then(|it| it.provisioned.as_ref()?.uuid.as_ref());
+    let node = seen.api.as_option().and_then(|api| api.nodes.get(&machine.name));
     let obstacles = [
+        (
+            uuid.is_some_and(|uuid| *uuid != probe.hardware.uuid),
+            "it has another mainboard; unless it is a clone, run `nix8s node accept`",
+        ),
+        (
+            node.is_some_and(ObservedNode::is_paused),
+            "it is paused, and its new Node would take pods; run `nix8s node undrain`",
+        ),
         (
             changes_more,
             "the configuration also changes its role, its disks, its Kubernetes release or a fixed setting",
