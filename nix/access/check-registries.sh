@@ -47,7 +47,9 @@ check_server() {
       # Pods may log in to a registry with imagePullSecrets.
       [ -z "$(read_field .isMirror)" ] || fail "$server requires a login: set registries.$name.username and password"
       ;;
-    5??) report_down "$server is unreachable (HTTP $status)" ;;
+    # An ingress answers 404 while the pod behind it is down.
+    404) report_down "$server is unreachable, or is no registry (HTTP 404; check the address)" ;;
+    429 | 5??) report_down "$server is unreachable (HTTP $status)" ;;
     *) fail "$server answers with HTTP $status, and not as a registry: check the address, and whether it needs https://" ;;
   esac
 }

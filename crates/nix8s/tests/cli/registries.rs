@@ -17,6 +17,7 @@ fn a_mirror_that_is_down_is_a_warning_while_a_fallback_answers() {
     for (mirror, fallback, code, message) in [
         ("7", "401", 0, "warning: 7 is unreachable"),
         ("503", "200", 0, "warning: 503 is unreachable"),
+        ("404", "200", 0, "warning: 404 is unreachable"),
         ("7", "28", 1, "7 is unreachable"),
         ("7", "403", 1, "7 is unreachable"),
         ("60", "200", 1, "the TLS certificate"),

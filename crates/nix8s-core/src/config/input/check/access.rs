@@ -56,6 +56,20 @@ fn check_registries(cx: &CheckContext<'_>, report: &mut Report) {
             report.add_error(Problem { code: code::MISSING, span: tree.span, path, message, help: None });
         }
         let host = mirror.as_deref().map_or(&*entry.key, |mirror| split_mirror_url(mirror).0).to_owned();
+        let mistake = match &*entry.key {
+            _ if host.split(':').next().is_some_and(|name| format!("{name}.").contains(".svc.")) => Some((
+                "names a Service, which only pods can resolve",
+                "use the address of a NodePort or an ingress",
+            )),
+            "index.docker.io" | "registry-1.docker.io" if mirror.is_some() => {
+                Some(("does not mirror the images of docker.io", "write docker.io"))
+            }
+            _ => None,
+        };
+        if let Some((message, help)) = mistake {
+            let (message, help) = (message.to_owned(), Some(help.to_owned()));
+            report.add_warning(Problem { code: code::NO_EFFECT, span: entry.key_span, path, message, help });
+        }
         let login = ["username", "password", "ca"].map(|key| get::text(tree, &[key]));
         let (first, first_login) = logins.entry(host.clone()).or_insert_with(|| (&entry.key, login.clone()));
         if *first_login != login {
