@@ -101,7 +101,13 @@ fn check_gates(cx: &CheckContext<'_>, report: &mut Report) {
         }
     }
     for (index, name) in list_items_at(workloads, &["acceptOutage"]).iter().enumerate() {
-        let is_complete = |text: &str| text.contains('*') || text.split('/').count() == 3;
+        let is_complete = |text: &str| {
+            (text.contains('*') || text.split('/').count() == 3)
+                && !matches!(
+                    text.split('/').nth(1),
+                    Some("sts" | "deploy" | "ds" | "rs" | "statefulsets" | "deployments")
+                )
+        };
         if name.text().is_some_and(|text| !is_complete(&text) || text.chars().any(char::is_uppercase)) {
             let help = "write NAMESPACE/KIND/NAME in lower case, such as default/statefulset/db";
             refuse("acceptOutage", index, name, "is not the name of a workload", help);
