@@ -6,6 +6,7 @@
 #![expect(clippy::unwrap_used, reason = "a test says by a panic that it failed")]
 
 mod page;
+mod reader;
 
 use page::Page;
 

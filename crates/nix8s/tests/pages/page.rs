@@ -8,6 +8,9 @@
 //!   with `...` matches any lines. A command that fails is followed by `[exit code N]`.
 //! - The directory of the page is `~`, and real durations are shown as 30 ms.
 //! - A block below `<!-- not run: WHY -->` is ignored.
+//! - `<!-- run: LINE -->` runs a line that the reader does not see, and `<!-- run: install the example cluster -->` installs
+//!   cluster.yaml, whose path is in `$EXAMPLE`.
+//! - Commands get simulated machines, and answers to their questions (reader.rs).
 
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -20,6 +23,8 @@ use snapbox::Data;
 use snapbox::assert::DEFAULT_ACTION_ENV;
 use snapbox::data::DataFormat;
 use tempfile::TempDir;
+
+use crate::reader;
 
 /// The root of the repository.
 pub fn root() -> PathBuf {
@@ -73,6 +78,9 @@ impl Page {
             out.push_str(line);
             out.push('\n');
             let bare = line.trim_start();
+            if let Some(hidden) = bare.strip_prefix("<!-- run: ").and_then(|rest| rest.strip_suffix(" -->")) {
+                self.run_hidden(hidden);
+            }
             let Some(language) = bare.strip_prefix("```") else {
                 left_alone = bare.starts_with("<!-- not run: ") || (left_alone && bare.is_empty());
                 continue;
@@ -93,6 +101,14 @@ impl Page {
             out.push_str(&format!("{indent}```\n"));
         }
         out
+    }
+
+    fn run_hidden(&self, mut line: &str) {
+        if line == "install the example cluster" {
+            self.write("nix8s.yaml", include_str!("cluster.yaml"));
+            line = "nix8s apply";
+        }
+        self.console(&[&format!("$ {line}")]);
     }
 
     fn block(&self, language: &str, block: &[&str]) -> Vec<String> {
@@ -159,6 +175,10 @@ impl Page {
 
     /// The output of a command, from both streams as on a terminal, and its exit code.
     fn run(&self, typed: &str) -> (String, i32) {
+        if let Some(line) = reader::add_flags(typed) {
+            let (output, code) = self.run(&line);
+            return (reader::hide_flags(&line, &output), code);
+        }
         let binary = Path::new(env!("CARGO_BIN_EXE_nix8s"));
         let own = binary.parent().unwrap().to_owned();
         let path = std::env::var_os("PATH").unwrap_or_default();
@@ -168,6 +188,7 @@ impl Page {
             .current_dir(self.directory())
             .env_clear()
             .env("PATH", path)
+            .env("EXAMPLE", root().join("crates/nix8s/tests/pages/cluster.yaml"))
             .env("HOME", self.home.path())
             .stdin(Stdio::null())
             .output()
