@@ -1,5 +1,6 @@
 #!/usr/bin/env bash
 # Draws the picture in the README from a simulated installation in tmux: picture.sh NIX8S > docs/installation.svg
+# With `status` as the second argument, it draws the live status during an outage, for docs/status.svg.
 # Needs tmux and Python's rich (Debian: python3-rich).
 set -euo pipefail
 PATH=$(dirname "$(realpath "$1")"):$PATH
@@ -17,10 +18,16 @@ wait_for() {
 
 cd "$HOME"
 nix8s init --example >/dev/null 2>&1
-terminal new-session -d -x 100 -y 44 sh -c 'echo "$ nix8s apply --simulate"; nix8s apply --simulate --pace 0.5'
-wait_for 'y/N'
-terminal send-keys y Enter
-wait_for '1m[0-9]*s runs'
+if [ "${2-}" = status ]; then
+  { nix8s apply --simulate --yes && nix8s simulate power-off worker2; } >/dev/null 2>&1
+  terminal new-session -d -x 100 -y 24 nix8s status --watch --simulate
+  wait_for Unreachable
+else
+  terminal new-session -d -x 100 -y 44 sh -c 'echo "$ nix8s apply --simulate"; nix8s apply --simulate --pace 0.5'
+  wait_for 'y/N'
+  terminal send-keys y Enter
+  wait_for '1m[0-9]*s runs'
+fi
 terminal capture-pane -p -e | python3 -c '
 import io, re, sys
 from rich.console import Console

@@ -24,6 +24,15 @@ pub fn run() -> ExitCode {
         eprintln!("error: could not write the pages below {}: {why}", target.display());
         return ExitCode::FAILURE;
     }
+    // This adds Mermaid's scripts to the copy of the pages, so that the repository does not have to contain them.
+    match Command::new("mdbook-mermaid").arg("install").arg(target.join("src")).output() {
+        Ok(output) if output.status.success() => {}
+        Ok(output) => {
+            eprintln!("error: mdbook-mermaid failed: {}", String::from_utf8_lossy(&output.stderr));
+            return ExitCode::FAILURE;
+        }
+        Err(why) => println!("SKIPPED diagrams: {why} (cargo install --locked mdbook-mermaid)"),
+    }
     let mut mdbook = Command::new("mdbook");
     mdbook.arg("build").arg(target.join("src")).arg("--dest-dir").arg(target.join("html"));
     match mdbook.status() {
@@ -54,6 +63,12 @@ fn write_pages(repository: &Repository, target: &Path) -> io::Result<()> {
         let path = target.join("src").join(file.path.trim_start_matches("docs/"));
         fs::create_dir_all(path.parent().expect("it is below src"))?;
         fs::write(path, rewrite_links(&file.path, &file.text))?;
+    }
+    for entry in fs::read_dir(repository.root.join("docs"))? {
+        let entry = entry?;
+        if entry.path().extension().is_some_and(|extension| extension == "png") {
+            fs::copy(entry.path(), target.join("src").join(entry.file_name()))?;
+        }
     }
     Ok(())
 }

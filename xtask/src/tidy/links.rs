@@ -46,7 +46,13 @@ fn find_link_problem(repository: &Repository, from: &str, target: &str) -> Optio
     let Some(file) = repository.file(&name) else {
         let directory = format!("{name}/");
         let is_directory = repository.files.iter().any(|file| file.path.starts_with(&directory));
-        return if is_directory && heading.is_empty() { None } else { Some("there is no such file") };
+        let is_picture =
+            path.extension().is_some_and(|it| it == "png") && repository.root.join(&path).is_file();
+        return if (is_directory || is_picture) && heading.is_empty() {
+            None
+        } else {
+            Some("there is no such file")
+        };
     };
     if heading.is_empty() || heading_anchors(&file.text).any(|found| found == heading) {
         None
