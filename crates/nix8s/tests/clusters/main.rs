@@ -42,6 +42,7 @@ mod protected;
 mod real;
 mod recovery;
 mod reinstall;
+mod released;
 mod removal;
 mod renumber;
 mod saved_plan;
