@@ -129,6 +129,8 @@ fn a_foreign_disk_under_the_name_of_the_dead_system_disk_is_not_erased() {
     });
     assert_is_blocked(&project, "disk-name-is-unreliable");
     assert_ne!(run(&project, &format!("{APPLY} --erase w1:foreign")).code, 0);
+    run_checked(&project, "node replace w1 --simulate");
+    assert_ne!(run(&project, &format!("{APPLY} --erase w1:foreign")).code, 0);
     edit_configuration(&project, "{ data:", &format!("{{ main: {path}, data:"));
     run_checked(&project, &format!("{APPLY} --erase w1"));
     assert_eq!(list_contents(&project)[2], ceph);
@@ -150,7 +152,7 @@ fn a_data_disk_under_the_name_of_the_added_disk_is_not_called_new() {
     let project = install();
     add_disk(&project);
     with_disks(&project, |disks| {
-        (disks[1].paths[0], disks[2].paths[0]) = ("/dev/sdc".to_owned(), "/dev/sdb".to_owned())
+        (disks[1].paths[0], disks[2].paths[0]) = ("/dev/sdc".to_owned(), "/dev/sdb".to_owned());
     });
     assert_is_blocked(&project, "disk-name-is-unreliable");
 }

@@ -7,6 +7,7 @@ use super::view::MachineView;
 use crate::model::EraseScope;
 use crate::model::InstallPhase;
 use crate::model::List;
+use crate::model::Transition;
 use crate::model::hardware::Disk;
 use crate::model::hardware::DiskContent;
 use crate::model::hardware::DiskRole;
@@ -99,7 +100,9 @@ fn find_unreliable_name(cx: &Facts<'_>, view: &MachineView<'_>) -> Option<Reason
             has: list_candidates(probe),
         });
     }
-    if !view.was_provisioned() && !view.has_our_mark(cx.cluster) {
+    // A replacement may be the same computer with a new disk.
+    let is_replacement = view.history.transitions.contains_key(&Transition::Delete);
+    if !view.was_provisioned() && !view.has_our_mark(cx.cluster) && !is_replacement {
         return None;
     }
     let gives_all_up = cx.approved_erase_scope(view.name) == Some(EraseScope::All);
