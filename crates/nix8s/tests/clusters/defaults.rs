@@ -17,13 +17,13 @@ use crate::real::sh;
 use crate::recovery;
 
 #[test]
-#[ignore = "takes a quarter of an hour: make test-features"]
+#[ignore = "takes half an hour: make test-features"]
 fn a_running_k3s_cluster_adopts_the_defaults() {
     adopt_defaults(Distribution::K3s);
 }
 
 #[test]
-#[ignore = "takes a quarter of an hour: make test-features"]
+#[ignore = "takes half an hour: make test-features"]
 fn a_running_kubeadm_cluster_adopts_the_defaults() {
     adopt_defaults(Distribution::Kubeadm);
 }
@@ -50,7 +50,9 @@ fn adopt_defaults(distribution: Distribution) {
     println!("{}", nix8s(&lab, &["apply", "--yes"], 0));
     drop(writer);
     let writes = sh(&lab, "cat ~/writes");
-    assert!(writes.contains("annotated") && !writes.contains("InternalError"), "{writes}");
+    // While k3s starts, it answers with an empty error. A failed decryption has a message.
+    let is_unreadable = |line: &str| line.contains("InternalError") && !line.contains(r#"("")"#);
+    assert!(writes.contains("annotated") && !writes.lines().any(is_unreadable), "{writes}");
     assert_is_encrypted(&lab, distribution);
     assert_eq!(list_failed_checks(&lab, distribution), [""; 0]);
     eventually(
