@@ -75,6 +75,14 @@ fn describe_outcome(steps: &[&Step]) -> Vec<String> {
     words.extend(counted("unlocks", EffectKind::Unlock));
     words.extend(counted("power-cycles", EffectKind::PowerCycle));
     words.extend(counted("rolls back", EffectKind::Rollback));
+    let fixed = [
+        (EffectKind::Replicate, "scales bundled components"),
+        (EffectKind::EncryptSecrets, "encrypts all Secrets"),
+    ];
+    // These steps end every installation, where they need no mention.
+    if words.is_empty() {
+        words.extend(fixed.iter().filter(|(kind, _)| number(*kind) > 0).map(|(_, text)| (*text).to_owned()));
+    }
     words.extend(counted("updates secret files on", EffectKind::WriteSecretFiles));
     let has_units = steps.iter().any(|step| matches!(step.effect, Effect::RestartUnits { .. }));
     words.extend(counted(
