@@ -6,6 +6,9 @@ use crate::repository::Repository;
 /// The maximum number of lines in a source file, including tests. A longer file does more than one job.
 const LINES_MAX: usize = 500;
 
+/// The maximum number of lines of code in a function. Clippy's lint has the same limit, but cannot exempt a long `match`.
+const FUNCTION_LINES_MAX: usize = 100;
+
 /// Suffixes of files that users or external programs wrote, and that must not be changed.
 const VERBATIM: &[&str] = &[".snap", "LICENSE", ".lock"];
 
@@ -20,6 +23,7 @@ pub fn check(repository: &Repository) -> Vec<String> {
     for file in &repository.files {
         if file.path.ends_with(".rs") {
             check_rust_source(file, &mut complaints);
+            check_function_lengths(file, &mut complaints);
         }
         let is_snapshot = file.path.contains("/tests/") && !file.path.ends_with(".rs");
         if !VERBATIM.iter().any(|ending| file.path.ends_with(ending)) && !is_snapshot {
@@ -41,6 +45,26 @@ fn check_rust_source(file: &File, complaints: &mut Vec<String>) {
     let lines = file.text.lines().count();
     if lines > LINES_MAX {
         complaints.push(format!("{}: {lines} lines, and {LINES_MAX} are the limit: split it", file.path));
+    }
+}
+
+/// Relies on rustfmt's indentation. The scenarios of tests may be longer.
+fn check_function_lengths(file: &File, complaints: &mut Vec<String>) {
+    if file.path.contains("/tests") {
+        return;
+    }
+    let indent = |line: &str| line.len() - line.trim_start().len();
+    let is_code = |line: &&str| !line.is_empty() && !line.trim_start().starts_with("//");
+    let lines: Vec<&str> = file.text.lines().filter(is_code).collect();
+    for (at, head) in
+        lines.iter().enumerate().filter(|(_, line)| line.split_whitespace().take(3).any(|word| word == "fn"))
+    {
+        let rest = lines[at..].iter().skip_while(|line| !line.ends_with(['{', '}', ';'])).skip(1);
+        let body: Vec<_> = rest.take_while(|line| indent(line) > indent(head)).collect();
+        let is_match = body.iter().any(|line| indent(line) == indent(head) + 4 && line.contains("match "));
+        if body.len() > FUNCTION_LINES_MAX && !is_match {
+            complaints.push(format!("{}: `{}` has {} lines: split it", file.path, head.trim(), body.len()));
+        }
     }
 }
 
@@ -78,6 +102,15 @@ mod tests {
         let long = format!("//! Answers.\n{}", "//\n".repeat(LINES_MAX));
         assert_eq!(check(&with(&[("a.rs", &long)])).len(), 1);
         assert!(check(&with(&[("a.md", &long)])).is_empty());
+    }
+
+    #[test]
+    fn a_long_function_is_found_unless_it_is_a_match() {
+        let arms = "        a,\n".repeat(FUNCTION_LINES_MAX);
+        for (first, complaints) in [("loop", 1), ("match a", 0)] {
+            let source = format!("//! Answers.\nfn a() {{\n    {first} {{\n{arms}    }}\n}}\n");
+            assert_eq!(check(&with(&[("a.rs", &source)])).len(), complaints);
+        }
     }
 
     #[test]
