@@ -71,13 +71,13 @@ test-features: needs-lab ## long tests of single features on real clusters, such
 	  $(addprefix --skip=,$(SCENARIOS) $(ALONE) conformance:: pod:: in_the_lab)
 	$(CARGO) test --workspace --locked --test clusters -- --test-threads=1 --ignored $(ALONE)
 
-NEED_CHECKOUTS = : $(foreach name,NIXPKGS DISKO FLAKE_PARTS NIXOS_ANYWHERE,"$${NIX8S_$(name):?name a checkout: see docs/development/lab.md}")
+NEED_CHECKOUTS = : $(foreach name,NIXPKGS DISKO FLAKE_PARTS NIXOS_ANYWHERE,"$${NIX8S_$(name):?name a checkout: see development/lab.md}")
 
 conformance: needs-lab ## the conformance tests of Kubernetes, which continue where they stopped; DISTRIBUTION=k3s and FOCUS=TEXT select (as root)
 	@$(NEED_CHECKOUTS)
 	$(CARGO) test --workspace --locked --test clusters -- --ignored --nocapture --exact conformance::$(or $(DISTRIBUTION),kubeadm)
 
-test-machine: needs-lab ## docs/getting-started/install.md with the real nixos-anywhere, on five containers and on servers in QEMU (as root; docs/development/lab.md)
+test-machine: needs-lab ## docs/getting-started/install.md with the real nixos-anywhere, on five containers and on servers in QEMU (as root; development/lab.md)
 	@$(NEED_CHECKOUTS)
 	PREFIX=target/installed scripts/install.sh
 	NIX8S_BINARY=$(CURDIR)/target/installed/bin/nix8s $(CARGO) test --workspace --locked --test guide -- --test-threads=1 --ignored

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Creates `nix` and `nix-instantiate` in a directory, for tests on a machine without Nix: they run those of
-# the lab's hosts (docs/development/lab.md), with a separate store. Usage: scripts/nix.sh DIRECTORY
+# the lab's hosts (development/lab.md), with a separate store. Usage: scripts/nix.sh DIRECTORY
 set -euo pipefail
 mkdir -p "$1"
 # Resolved here, because the callers of these programs may have another HOME.

@@ -19,7 +19,7 @@ jobs:
       - uses: actions/checkout@v4
       - uses: ./.github/actions/lab
       - uses: cachix/install-nix-action@v31
-      # The lab runs the modules of NixOS over Debian's programs, which fit the modules of 24.11 (docs/development/lab.md).
+      # The lab runs the modules of NixOS over Debian's programs, which fit the modules of 24.11 (development/lab.md).
       - name: Fetch the sources that are in no package registry
         run: |
           fetch() { echo "$1=$(nix flake prefetch --json "$2" | jq --raw-output .storePath)" >>"$GITHUB_ENV"; }

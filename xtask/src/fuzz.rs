@@ -1,5 +1,5 @@
 //! Fuzzes the code that reads external data, until it is stopped. The targets are tests of `nix8s-sim`, which
-//! run briefly with every test run (docs/development/decisions.md).
+//! run briefly with every test run (development/decisions.md).
 
 use std::process::Command;
 use std::process::ExitCode;

@@ -1,4 +1,4 @@
-//! Drains a thousand pods from fifty nodes, with a real API server (docs/development/lab.md): each eviction is requested once, and
+//! Drains a thousand pods from fifty nodes, with a real API server (development/lab.md): each eviction is requested once, and
 //! one that a budget blocks is retried occasionally.
 
 #![expect(clippy::unwrap_used, reason = "a test says by a panic that it failed")]

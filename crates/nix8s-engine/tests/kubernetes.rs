@@ -1,4 +1,4 @@
-//! The Kubernetes port, tested with a real API server (docs/development/lab.md).
+//! The Kubernetes port, tested with a real API server (development/lab.md).
 
 #![expect(clippy::unwrap_used, reason = "a test says by a panic that it failed")]
 

@@ -6,7 +6,7 @@ use super::links::prose_lines;
 use crate::repository::Repository;
 
 /// Documents about the code. Other documents name files of users and machines.
-const DOCUMENTS: [&str; 3] = ["ARCHITECTURE.md", "CONTRIBUTING.md", "docs/development/decisions.md"];
+const DOCUMENTS: [&str; 3] = ["ARCHITECTURE.md", "CONTRIBUTING.md", "development/decisions.md"];
 /// The directory of build results, which is not in the repository.
 const BUILD_DIRECTORY: &str = "target/";
 
@@ -56,14 +56,14 @@ mod tests {
                     `plan/turn`, `out.rs`, `lan/check.rs`\n";
         let files = [
             ("crates/core/src/plan/check.rs", ""),
-            ("docs/development/decisions.md", text),
+            ("development/decisions.md", text),
             ("docs/guides/run.md", text),
         ];
         let complaints = check(&with(&files));
         assert_eq!(
             complaints,
             ["plan/turn", "out.rs", "lan/check.rs"]
-                .map(|path| format!("docs/development/decisions.md:2: there is no {path}"))
+                .map(|path| format!("development/decisions.md:2: there is no {path}"))
         );
     }
 }

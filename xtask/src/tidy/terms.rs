@@ -91,7 +91,7 @@ fn check_prose(file: &File) -> Vec<String> {
     let is_nix = file.path.starts_with("nix/") && file.path.ends_with(".nix");
     let is_prose = file.path.ends_with(".md") || file.path.contains("/explain/");
     // The lab and the simulation print messages for people who change nix8s.
-    let is_for_users = !["docs/development/lab.md", "-lab/", "-sim/", "/tests", "/testing"]
+    let is_for_users = !["development/lab.md", "-lab/", "-sim/", "/tests", "/testing"]
         .iter()
         .any(|part| file.path.contains(part));
     if !is_for_users || !(is_program || is_nix || is_prose) {

@@ -1,4 +1,4 @@
-//! Objects of the configuration and a real API server (docs/development/lab.md): they are compared, applied, corrected and deleted.
+//! Objects of the configuration and a real API server (development/lab.md): they are compared, applied, corrected and deleted.
 
 #![expect(clippy::unwrap_used, reason = "a test says by a panic that it failed")]
 

@@ -6,10 +6,10 @@ use std::path::PathBuf;
 /// A document: its path and its text.
 pub type Document = (PathBuf, String);
 
-/// Reads README.md, CONTRIBUTING.md and every page in `docs`.
+/// Reads README.md, CONTRIBUTING.md and every page in `docs` and `development`.
 pub fn read_documents(root: &Path) -> Vec<Document> {
     let mut paths = vec![root.join("README.md"), root.join("CONTRIBUTING.md")];
-    let mut directories = vec![root.join("docs")];
+    let mut directories = vec![root.join("docs"), root.join("development")];
     while let Some(directory) = directories.pop() {
         for entry in std::fs::read_dir(directory).expect("docs can be listed") {
             let path = entry.expect("docs can be listed").path();

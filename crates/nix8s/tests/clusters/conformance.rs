@@ -1,4 +1,4 @@
-//! The conformance tests of Kubernetes, on a cluster with the production defaults and NixOS's firewall (docs/development/lab.md).
+//! The conformance tests of Kubernetes, on a cluster with the production defaults and NixOS's firewall (development/lab.md).
 
 use std::collections::BTreeSet;
 use std::fmt::Write;

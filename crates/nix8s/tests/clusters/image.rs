@@ -1,5 +1,5 @@
 //! A USB stick that `nix8s iso build` makes, in virtual machines: it boots, installs them, and is not needed any more.
-//! Needs the sources in `NIX8S_NIXPKGS` and `NIX8S_DISKO` (docs/development/lab.md).
+//! Needs the sources in `NIX8S_NIXPKGS` and `NIX8S_DISKO` (development/lab.md).
 
 use std::fs;
 use std::process::Command;

@@ -16,7 +16,7 @@ use crate::recovery::comes_back_from_one_member;
 /// A lab with k0s; `None` if there is no program.
 fn with_k0s(hosts: &[&str]) -> Option<Lab> {
     if nix8s_lab::find_k0s().is_none() {
-        nix8s_lab::report_skipped("NIX8S_K0S names no directory with k0s (docs/development/lab.md)");
+        nix8s_lab::report_skipped("NIX8S_K0S names no directory with k0s (development/lab.md)");
         return None;
     }
     let lab = Lab::with_kubernetes_or_skip(&[FIRST], hosts)?;
@@ -25,7 +25,7 @@ fn with_k0s(hosts: &[&str]) -> Option<Lab> {
 }
 
 #[test]
-#[ignore = "needs k0s: docs/development/lab.md"]
+#[ignore = "needs k0s: development/lab.md"]
 fn three_control_planes_and_a_worker_of_k0s() {
     let Some(lab) = with_k0s(&["cp1", "cp2", "cp3", "w1"]) else { return };
     install(&lab, Distribution::K0s);
@@ -38,7 +38,7 @@ fn three_control_planes_and_a_worker_of_k0s() {
 
 /// k0s does not replace the expired certificate of a kubelet by itself.
 #[test]
-#[ignore = "needs k0s: docs/development/lab.md"]
+#[ignore = "needs k0s: development/lab.md"]
 fn machines_of_k0s_that_were_switched_off_for_a_year_come_back() {
     const EXPIRED: &str = r#"set -eu; cd /var/lib/k0s/pki
         openssl req -new -newkey rsa:2048 -nodes -keyout /tmp/key -subj "/O=system:nodes/CN=system:node:$1" |
@@ -59,7 +59,7 @@ fn machines_of_k0s_that_were_switched_off_for_a_year_come_back() {
 }
 
 #[test]
-#[ignore = "needs k0s: docs/development/lab.md"]
+#[ignore = "needs k0s: development/lab.md"]
 fn no_machine_is_left_behind_when_authorities_of_k0s_are_replaced() {
     const NODES: [&str; 4] = ["prod-cp1", "prod-cp2", "prod-cp3", "prod-w1"];
     let Some(lab) = with_k0s(&["cp1", "cp2", "cp3", "w1"]) else { return };

@@ -1,4 +1,4 @@
-//! The real binary and real Kubernetes, k3s and kubeadm, on hosts of the lab (docs/development/lab.md). As root on Linux; otherwise SKIPPED.
+//! The real binary and real Kubernetes, k3s and kubeadm, on hosts of the lab (development/lab.md). As root on Linux; otherwise SKIPPED.
 
 #![expect(clippy::unwrap_used, reason = "a test says by a panic that it failed")]
 

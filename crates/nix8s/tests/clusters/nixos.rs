@@ -1,5 +1,5 @@
 //! The real NixOS: systems that nixpkgs's own modules build from a YAML project, installed, changed and rolled back.
-//! Needs the sources in `NIX8S_NIXPKGS` and `NIX8S_DISKO` (docs/development/lab.md).
+//! Needs the sources in `NIX8S_NIXPKGS` and `NIX8S_DISKO` (development/lab.md).
 
 use std::fs;
 

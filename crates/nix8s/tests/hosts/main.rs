@@ -1,4 +1,4 @@
-//! The real binary on hosts of the lab: a real sshd, systemd and Nix (docs/development/lab.md). As root on Linux; otherwise SKIPPED.
+//! The real binary on hosts of the lab: a real sshd, systemd and Nix (development/lab.md). As root on Linux; otherwise SKIPPED.
 
 #![expect(clippy::unwrap_used, reason = "a test says by a panic that it failed")]
 

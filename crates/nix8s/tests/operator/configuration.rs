@@ -7,7 +7,7 @@ use crate::Management;
 use crate::git;
 use crate::git::HTTP;
 
-/// A flake that knows nothing of nix8s. Its systems are those of the lab's toy NixOS (docs/development/lab.md).
+/// A flake that knows nothing of nix8s. Its systems are those of the lab's toy NixOS (development/lab.md).
 const FLAKE: &str = r#"{
   outputs = { self }:
     let

@@ -1,4 +1,4 @@
-//! The operator at a real API server (docs/development/lab.md), with the rights that its manifests give it. Machines are simulated, or hosts of
+//! The operator at a real API server (development/lab.md), with the rights that its manifests give it. Machines are simulated, or hosts of
 //! the lab. As root on Linux; otherwise SKIPPED.
 
 #![expect(clippy::unwrap_used, reason = "a test says by a panic that it failed")]

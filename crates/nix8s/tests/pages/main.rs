@@ -35,9 +35,10 @@ fn the_guides_show_real_output() {
 
 #[test]
 fn the_other_pages_show_real_output() {
-    for directory in ["getting-started", "concepts", "reference", "development"] {
+    for directory in ["getting-started", "concepts", "reference"] {
         check_pages(&format!("docs/{directory}"));
     }
+    check_pages("development");
 }
 
 #[test]

@@ -1,6 +1,6 @@
 //! A page of the guide as a script: its files are written, its changes are made, and its commands are run.
 //!
-//! The whole page is the snapshot (docs/development/decisions.md).
+//! The whole page is the snapshot (development/decisions.md).
 //!
 //! - A `yaml` block whose first line is `# NAME`, or a `json` block under `// NAME`, is written to that file.
 //! - A `diff` block whose first line is `# NAME` changes that file: the text that it removes or keeps must occur once.

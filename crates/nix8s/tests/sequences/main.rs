@@ -1,4 +1,4 @@
-//! Explores sequences of commands with the real binary on simulated machines. docs/development/simulation.md says how to use it.
+//! Explores sequences of commands with the real binary on simulated machines. development/simulation.md says how to use it.
 
 #![expect(clippy::unwrap_used, reason = "a test says by a panic that it failed")]
 
