@@ -37,7 +37,7 @@ struct Group {
     run: fn(&Scratch, &mut Report),
 }
 
-/// The groups that docs/reference/performance.md reports, in the order in which they run.
+/// The groups that docs/reference/performance.md and development/benchmarks.md report, in the order in which they run.
 const REPORTED: &[Group] = &[
     Group { name: "small", run: measure_size_and_startup },
     Group { name: "cold", run: measure_cold_plan },
