@@ -16,7 +16,7 @@ struct Table {
 const TABLES: &[Table] = &[
     Table {
         source: "crates/nix8s-core/src/state/effect/kind.rs",
-        document: "docs/concepts/plan.md",
+        document: "docs/reference/steps.md",
         begins: "\nkinds! {",
         ends: "\n}\n",
         name: |line| find_quoted(line).map(|name| format!("| `{name}` |")),
@@ -75,9 +75,9 @@ mod tests {
             "crates/nix8s-core/src/state/effect/kind.rs",
             "\nkinds! {\n    LeaveEtcd \"leave-etcd\" \"remove\";\n    Join \"join\" \"join\";\n}\n",
         );
-        let whole = with(&[source, ("docs/concepts/plan.md", "| `leave-etcd` | a |\n| `join` | b |\n")]);
+        let whole = with(&[source, ("docs/reference/steps.md", "| `leave-etcd` | a |\n| `join` | b |\n")]);
         assert_eq!(check_table(&whole, &TABLES[0]), Vec::<String>::new());
-        let part = with(&[source, ("docs/concepts/plan.md", "| `join` | b |\n")]);
+        let part = with(&[source, ("docs/reference/steps.md", "| `join` | b |\n")]);
         assert_eq!(check_table(&part, &TABLES[0]).len(), 1);
     }
 }
