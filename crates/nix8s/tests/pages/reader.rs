@@ -24,6 +24,9 @@ const COMMANDS: &[(&str, &str)] = &[
     ("status", ""),
 ];
 
+/// Where the backups of the example cluster would be with real machines.
+const BACKUP_DIRECTORY: &str = "~/.local/state/nix8s/prod.backups";
+
 /// Returns the line to run in place of the typed line, unless the typed line reaches no real machine.
 pub fn add_flags(typed: &str) -> Option<String> {
     let line = typed.strip_prefix("nix8s ").filter(|line| !line.contains("--simulate"))?;
@@ -41,6 +44,7 @@ pub fn hide_flags(line: &str, output: &str) -> String {
     let output = output
         .replace(" --simulate`", "`")
         .replace(" --simulate\n", "\n")
+        .replace("the simulated world", BACKUP_DIRECTORY)
         .replace(" of simulated time, 30ms of real time", "");
     if line.contains("--quiet") { output.replacen("\n\n", "\n...\n", 1) } else { output }
 }
