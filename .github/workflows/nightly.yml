@@ -17,6 +17,8 @@ jobs:
         part: [planner, nixos, scenarios, features, alone, machines]
     steps:
       - uses: actions/checkout@v4
+        with:
+          fetch-depth: 0
       - uses: ./.github/actions/lab
       - uses: cachix/install-nix-action@v31
       # The lab runs the modules of NixOS over Debian's programs, which fit the modules of 24.11 (development/lab.md).
@@ -28,6 +30,11 @@ jobs:
           fetch NIX8S_DISKO "$(locked disko)"
           fetch NIX8S_FLAKE_PARTS "$(locked flake-parts)"
           fetch NIX8S_NIXOS_ANYWHERE github:nix-community/nixos-anywhere/1.13.0
+      - name: Build the earlier release whose cluster this commit must take over
+        if: matrix.part == 'features'
+        run: |
+          cargo install --locked --debug --root "$RUNNER_TEMP/released" --git "file://$PWD" --rev 2ce9bccf nix8s
+          echo "NIX8S_RELEASED=$RUNNER_TEMP/released/bin/nix8s" >>"$GITHUB_ENV"
       - run: |
           # shellcheck disable=SC2016
           as-root bash -euo pipefail -c 'export PARTS=${{ matrix.part }}; . .ci/setup; part test-rest; cargo xtask skips "$NIX8S_SKIP_LOG"'
