@@ -38,7 +38,7 @@ jobs:
       fail-fast: false
       matrix:
         release: ["26.05", "26.11"]
-        check: [flake, uefi, installer, ha, pxe]
+        check: [flake, uefi, installer, ha, kubeadm, pxe]
     runs-on: ubuntu-24.04
     timeout-minutes: 120
     env:

@@ -112,6 +112,27 @@ in
         )
       );
     };
+  # The test has two machines of its own, because the project's members expect their disks, cards and secrets.
+  mkClusterChecks =
+    { clusterConfig, system, ... }@args:
+    let
+      inherit (checked [ { nix8s = clusterConfigDocument clusterConfig; } ]) document;
+      tests = import ../tests/vm {
+        inherit disko system;
+        nixpkgs = args.nixpkgs or nixpkgs;
+        kubeadmSettings = lib.filterAttrs (
+          key: _:
+          builtins.elem key [
+            "cozystack"
+            "network"
+            "version"
+          ]
+        ) (builtins.head (builtins.attrValues document.clusters));
+      };
+    in
+    {
+      vm-cluster = tests.kubeadm;
+    };
   mkBootstrapApp = args: (listClusterApps args).bootstrap;
 
   # The outputs of a directory with `cluster.nix`: a NixOS configuration for each machine, and `minimal`.

@@ -7,22 +7,9 @@
   ...
 }:
 let
-  pkgs = nixpkgs.legacyPackages.x86_64-linux;
-  patched = pkgs // {
-    qemu_test = pkgs.qemu_test // {
-      ga = pkgs.qemu_test;
-    };
-    k3s = pkgs.k3s // {
-      airgapImages = pkgs.k3s;
-    };
-    appendOverlays = _: patched;
-    __splicedPackages = patched;
-  };
   tests = import ../vm {
     inherit nixpkgs disko;
     system = "x86_64-linux";
-    # Replaced package sets have no QEMU agent, and no images of k3s.
-    besides = lib.optionalAttrs (!(pkgs.qemu_test ? ga)) { nixpkgs.pkgs = lib.mkForce patched; };
   };
   failed = node: map (a: a.message) (builtins.filter (a: !a.assertion) node.assertions);
   check =

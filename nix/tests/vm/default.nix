@@ -5,8 +5,8 @@
   nixpkgs,
   disko,
   system,
-  # A module for every machine.
-  besides ? { },
+  # Keys of the cluster in the test `kubeadm`.
+  kubeadmSettings ? { },
 }:
 let
   inherit (nixpkgs) lib;
@@ -19,7 +19,6 @@ let
       inherit
         ((import (nixpkgs + "/nixos/lib") { inherit lib; }).evalTest {
           imports = [ test ];
-          defaults.imports = [ besides ];
           hostPkgs = pkgs;
         })
         config
@@ -39,12 +38,20 @@ let
         nixpkgs
         nix8s
         machine
-        besides
         ;
+      describeCluster = import ./cluster.nix {
+        inherit
+          lib
+          pkgs
+          nix8s
+          machine
+          ;
+      };
     });
 in
 {
   ha = call (import ./ha.nix);
+  kubeadm = call (import ./kubeadm.nix kubeadmSettings);
 }
 # These tests start QEMU themselves, with the firmware of a PC.
 // lib.optionalAttrs (system == "x86_64-linux") {

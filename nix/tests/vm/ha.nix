@@ -3,8 +3,7 @@
 {
   lib,
   pkgs,
-  nix8s,
-  machine,
+  describeCluster,
   ...
 }:
 let
@@ -15,39 +14,22 @@ let
     "cp3"
     "w1"
   ];
-  role = name: if lib.hasPrefix "cp" name then "control-plane" else "worker";
-  ips = lib.listToAttrs (
-    lib.imap1 (place: name: lib.nameValuePair name "192.168.1.${toString place}") names
-  );
   inherit
-    (nix8s.systems {
-      document.clusters.ha = {
+    (describeCluster {
+      inherit names;
+      settings = {
         version = lib.versions.majorMinor pkgs.k3s.version;
-        provisioner = "manual";
         ha = {
           inherit vip;
           mode = "keepalived";
           interface = "eth1";
         };
-        members = lib.genAttrs names (name: {
-          inherit name;
-          inherit (pkgs.stdenv.hostPlatform) system;
-          role = role name;
-          ip = ips.${name};
-          network = {
-            interface = "eth1";
-            dhcp = false;
-            # No router answers here, but k3s needs a default route.
-            gateway = "192.168.1.254";
-          };
-          install.enable = false;
-          stateVersion = lib.trivial.release;
-        });
       };
     })
-    fleet
+    ips
+    machines
+    role
     ;
-  cluster = fleet.clusters.ha;
 
   # There is no registry.
   offline =
@@ -55,39 +37,6 @@ let
     {
       services.k3s.images = [ (pkgs.k3s.airgap-images or pkgs.k3s.airgapImages) ];
     };
-
-  # A test passes the same arguments to all machines, so the name of the machine is a module argument;
-  # profiles need it earlier.
-  node = name: {
-    imports = [
-      ../../nixos
-      offline
-    ]
-    ++ builtins.filter (module: module != ../../profiles) (
-      machine.modules {
-        inherit fleet cluster;
-        node = cluster.machines.${name};
-      }
-    );
-    _module.args = {
-      node = cluster.machines.${name};
-      nix8s = {
-        inherit cluster;
-        node = cluster.machines.${name};
-        member = cluster.machines.${name};
-      };
-    };
-    virtualisation = {
-      cores = 2;
-      memorySize = 2048;
-      diskSize = 8192;
-      # Otherwise the addresses and host names of the test framework would take precedence over those of nix8s.
-      interfaces.eth1 = {
-        vlan = 1;
-        assignIP = false;
-      };
-    };
-  };
 
   # The membership data that nix8s writes when a machine may join.
   membership = pkgs.writeText "membership.json" (
@@ -105,8 +54,8 @@ let
 in
 {
   name = "nix8s-ha";
-  node.specialArgs = { inherit fleet cluster; };
-  nodes = lib.genAttrs names node;
+  imports = [ machines ];
+  defaults = offline;
 
   testScript = ''
     kubectl = "k3s kubectl --request-timeout=10s"

@@ -6,7 +6,6 @@ loader:
   pkgs,
   nixpkgs,
   nix8s,
-  besides,
   ...
 }:
 let
@@ -43,7 +42,6 @@ let
             # The connection between the test and the machine.
             nix8s.clusters.lab.members.only.nixosModules = [
               (nixpkgs + "/nixos/modules/testing/test-instrumentation.nix")
-              besides
             ];
           }
         ];

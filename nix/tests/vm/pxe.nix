@@ -4,7 +4,6 @@
   pkgs,
   nixpkgs,
   nix8s,
-  besides,
   ...
 }:
 let
@@ -25,7 +24,6 @@ let
     (outputs.nixosConfigurations.lab-discovery.extendModules {
       modules = [
         (nixpkgs + "/nixos/modules/testing/test-instrumentation.nix")
-        besides
         # The instrumentation gives root an empty password, and the test checks that the image locks the account.
         { users.users.root.hashedPasswordFile = lib.mkForce null; }
       ];

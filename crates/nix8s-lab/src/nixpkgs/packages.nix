@@ -41,7 +41,7 @@ let
     inherit release;
     programs = "k3s kubectl";
     wrapped = with pkgs; [ kmod socat iptables nftables iproute2 ipset bridge-utils ethtool util-linux conntrack-tools runc bash shadow ];
-  } // { version = "${release}+k3s1"; };
+  } // { version = "${release}+k3s1"; airgap-images = package "image"; };
 
   known = lib.genAttrs names package;
   # Attributes that contain many packages.
@@ -108,7 +108,8 @@ let
     };
     addDriverRunpath = package "addDriverRunpath" // { driverLink = "/run/opengl-driver"; };
     OVMF = package "OVMF" // { fd = package "OVMF" // { systemManagementModeRequired = false; }; override = _: pkgs.OVMF; };
-    qemu_test = package "qemu" // { inherit (pkgs) stdenv; };
+    qemu_test = package "qemu" // { inherit (pkgs) stdenv; ga = package "qemu"; };
+    dockerTools.buildImage = package "image";
     qemu_kvm = pkgs.qemu_test;
     zfs = package "zfs" // { kernelModuleAttribute = "zfs"; };
     # NixOS installs GRUB only for the targets that the packages name.
