@@ -71,13 +71,18 @@ fn format_object_key(id: &ObjectId) -> String {
 /// An object with the status that its controller would set.
 fn with_status(mut object: Value) -> Value {
     let replicas = object["spec"]["replicas"].as_i64().unwrap_or(1);
-    let condition = |kind: &str| json!({ "conditions": [{ "type": kind, "status": "True" }] });
+    let condition = |kinds: &[&str]| {
+        let all: Vec<_> = kinds.iter().map(|kind| json!({ "type": kind, "status": "True" })).collect();
+        json!({ "conditions": all })
+    };
     object["status"] = match object["kind"].as_str().unwrap_or_default() {
         "Deployment" => json!({ "updatedReplicas": replicas, "availableReplicas": replicas }),
         "StatefulSet" => json!({ "readyReplicas": replicas }),
         "DaemonSet" => json!({ "desiredNumberScheduled": 0 }),
-        "Job" => condition("Complete"),
-        "CustomResourceDefinition" => condition("Established"),
+        "Job" => condition(&["Complete"]),
+        "CustomResourceDefinition" => condition(&["Established"]),
+        "HelmRelease" | "Package" => condition(&["Ready"]),
+        "LinstorCluster" => condition(&["Available", "Configured"]),
         _ => return object,
     };
     object

@@ -2,6 +2,8 @@
 //!
 //! The operator installs everything else, including Flux and a pod network.
 
+pub mod parts;
+
 use std::net::IpAddr;
 use std::net::SocketAddr;
 
@@ -11,7 +13,6 @@ use serde_json::json;
 use crate::model::Platform;
 use crate::objects::ObjectId;
 use crate::objects::ObjectKind;
-use crate::objects::find_unready_reason;
 
 /// The name of the platform in the configuration.
 pub const NAME: &str = "cozystack";
@@ -163,12 +164,6 @@ pub fn operator_id() -> ObjectId {
     ObjectId { kind, namespace: Some(NAMESPACE.to_owned()), name: OPERATOR_DEPLOYMENT.to_owned() }
 }
 
-/// Identifies the Package.
-pub fn package_id() -> ObjectId {
-    let kind = ObjectKind::new("cozystack.io/v1alpha1", "Package");
-    ObjectId { kind, namespace: None, name: PACKAGE.to_owned() }
-}
-
 /// The release of an operator, including one that the user installed.
 pub fn read_operator_version(operator: &Value) -> Option<String> {
     let container = &operator["spec"]["template"]["spec"]["containers"][0];
@@ -197,60 +192,9 @@ pub fn is_later(one: &str, other: &str) -> bool {
     numbers(one) > numbers(other)
 }
 
-/// The kind of the HelmReleases that Flux installs. The Package is Ready as soon as they exist, so only the HelmReleases show
-/// whether the platform works.
-pub fn release_kind() -> ObjectKind {
-    ObjectKind::new("helm.toolkit.fluxcd.io/v2", "HelmRelease")
-}
-
-/// Which HelmReleases must be ready.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum ReleaseScope {
-    /// The releases of Cozystack itself.
-    OfThePlatform,
-    /// The releases of Cozystack and of its tenants, which an upgrade migrates.
-    All,
-}
-
-/// If any release is not ready, returns the number of ready releases and the problem of one unready release. Prefers a release
-/// that does not just wait for a dependency.
-pub fn describe_unready_releases(releases: &[Value], which: ReleaseScope) -> Option<String> {
-    let matters = |id: &ObjectId| {
-        which == ReleaseScope::All || id.namespace.as_deref().is_some_and(|name| name.starts_with("cozy-"))
-    };
-    let active = releases.iter().filter(|live| live["spec"]["suspend"] != true);
-    let all: Vec<_> =
-        active.filter_map(|live| Some((ObjectId::from_object(live).ok().filter(matters)?, live))).collect();
-    let why = |(id, live): &(ObjectId, &Value)| Some(format!("{id}: {}", find_unready_reason(id, live)?));
-    let unready: Vec<String> = all.iter().filter_map(why).collect();
-    let first = unready.iter().min_by_key(|why| why.contains("dependency '"))?;
-    Some(format!("{} of {} releases are ready; {first}", all.len() - unready.len(), all.len()))
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn a_release_that_fails_is_named_before_those_that_wait_for_it() {
-        let release = |namespace: &str, status: &str, message: &str| {
-            let conditions = json!([{ "type": "Ready", "status": status, "message": message }]);
-            let metadata = json!({ "name": "a", "namespace": namespace });
-            json!({ "apiVersion": "helm.toolkit.fluxcd.io/v2", "kind": "HelmRelease", "metadata": metadata, "status": { "conditions": conditions } })
-        };
-        let all = [
-            release("cozy-cilium", "True", ""),
-            release("tenant-shop", "False", "no quota"),
-            release("cozy-linstor", "False", "dependency 'cozy-system/a' is not ready"),
-            release("cozy-system", "False", "pre-upgrade hooks failed"),
-        ];
-        assert_eq!(
-            describe_unready_releases(&all, ReleaseScope::OfThePlatform).unwrap(),
-            "1 of 3 releases are ready; HelmRelease cozy-system/a: it is not Ready: pre-upgrade hooks failed"
-        );
-        assert_eq!(describe_unready_releases(&all[..2], ReleaseScope::OfThePlatform), None);
-        assert!(describe_unready_releases(&all[..2], ReleaseScope::All).unwrap().ends_with("no quota"));
-    }
 
     #[test]
     fn an_upgrade_is_not_finished_before_its_last_migration() {

@@ -103,7 +103,7 @@ pub fn find_unready_reason(id: &ObjectId, live: &Value) -> Option<String> {
     }
 }
 
-fn find_condition<'v>(status: &'v Value, kind: &str) -> Option<&'v Value> {
+pub(super) fn find_condition<'v>(status: &'v Value, kind: &str) -> Option<&'v Value> {
     status["conditions"].as_array()?.iter().find(|condition| condition["type"] == kind)
 }
 
@@ -117,7 +117,7 @@ fn find_rollout_failure(status: &Value) -> Option<String> {
     progressing.or_else(|| find_condition(status, "ReplicaFailure")).map(describe_condition)
 }
 
-fn describe_condition(condition: &Value) -> String {
+pub(super) fn describe_condition(condition: &Value) -> String {
     let text = |key: &str| condition[key].as_str().filter(|text| !text.is_empty());
     text("message").or_else(|| text("reason")).unwrap_or("no reason is given").to_owned()
 }

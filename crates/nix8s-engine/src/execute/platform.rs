@@ -2,9 +2,9 @@
 
 use nix8s_core::model::Machine;
 use nix8s_core::objects::FieldManager;
-use nix8s_core::objects::platform::ReleaseScope;
 use nix8s_core::objects::platform::build_cilium_node;
 use nix8s_core::objects::platform::operator_id;
+use nix8s_core::objects::platform::parts::Parts;
 use nix8s_core::objects::platform::read_operator_version;
 use nix8s_core::state::event::Failure;
 
@@ -29,7 +29,7 @@ pub async fn install_platform(world: &World, name: &str, wanted: &str) -> StepRe
     let objects = world.ports.kube.objects();
     let running = world.call_api(API_REQUEST_TIMEOUT, objects.get(&operator_id())).await.map_err(doing)?;
     if running.as_ref().and_then(read_operator_version).is_some_and(|running| running != wanted)
-        && let Some(why) = explain_unready_platform(world, ReleaseScope::All).await
+        && let Some(why) = explain_unready_platform(world, Parts::WithTenants).await
     {
         return Err(transient(format!("its packages are no longer ready: {why}")));
     }

@@ -1,8 +1,8 @@
 //! Observes which Cozystack release runs, and which of its parts are not ready.
 
-use nix8s_core::objects::find_unready_reason;
 use nix8s_core::objects::platform;
-use nix8s_core::objects::platform::ReleaseScope;
+use nix8s_core::objects::platform::parts::LINSTOR;
+use nix8s_core::objects::platform::parts::Parts;
 use nix8s_core::state::observed::ObservedApi;
 
 use crate::objects::explain_why_not_ready;
@@ -10,9 +10,14 @@ use crate::port::KubeError;
 use crate::world::API_REQUEST_TIMEOUT;
 use crate::world::World;
 
-/// Adds the state of the platform, if the cluster has one.
+/// Adds the state of the cluster's platform, or else of its LINSTOR.
 pub async fn inspect_platform(world: &World, api: &mut ObservedApi) -> Result<(), KubeError> {
-    let Some(wanted) = &world.cluster.platform else { return Ok(()) };
+    let Some(wanted) = &world.cluster.platform else {
+        if world.cluster.objects.iter().any(|set| set.name == LINSTOR) {
+            api.unready_packages = explain_unready_platform(world, Parts::Linstor).await;
+        }
+        return Ok(());
+    };
     let id = platform::operator_id();
     let Some(operator) = world.call_api(API_REQUEST_TIMEOUT, world.ports.kube.objects().get(&id)).await?
     else {
@@ -20,7 +25,7 @@ pub async fn inspect_platform(world: &World, api: &mut ObservedApi) -> Result<()
     };
     let Some(running) = platform::read_operator_version(&operator) else { return Ok(()) };
     api.unready_packages = if running != wanted.version {
-        explain_unready_platform(world, ReleaseScope::All).await
+        explain_unready_platform(world, Parts::WithTenants).await
     } else if let Some(why) = explain_why_not_ready(world, &id, &operator).await {
         Some(why)
     } else {
@@ -29,28 +34,24 @@ pub async fn inspect_platform(world: &World, api: &mut ObservedApi) -> Result<()
             .await?;
         let left =
             migrations.and_then(|migrations| platform::describe_pending_migrations(&running, &migrations));
-        let all: Vec<String> = left
-            .into_iter()
-            .chain(explain_unready_platform(world, ReleaseScope::OfThePlatform).await)
-            .collect();
+        let all: Vec<String> =
+            left.into_iter().chain(explain_unready_platform(world, Parts::Platform).await).collect();
         (!all.is_empty()).then(|| all.join("; "))
     };
     api.platforms.insert(wanted.name.clone(), running);
     Ok(())
 }
 
-/// Explains why the Package or one of the selected releases is not ready, or why their state is unknown; `None` if all are ready.
-pub async fn explain_unready_platform(world: &World, which: ReleaseScope) -> Option<String> {
-    let (objects, id) = (world.ports.kube.objects(), platform::package_id());
-    let package = match world.call_api(API_REQUEST_TIMEOUT, objects.get(&id)).await {
-        Ok(package) => package.and_then(|live| find_unready_reason(&id, &live)),
-        Err(error) => Some(error.to_string()),
-    };
-    if let Some(why) = package {
-        return Some(format!("{id}: {why}"));
+/// Explains why one of the parts is not ready, or why their state is unknown; `None` if all are ready.
+pub async fn explain_unready_platform(world: &World, parts: Parts) -> Option<String> {
+    let mut all = Vec::new();
+    for kind in &parts.list_kinds() {
+        match world.call_api(API_REQUEST_TIMEOUT, world.ports.kube.objects().list(kind, None, "")).await {
+            Ok(objects) => all.extend(objects),
+            // The chart or the Package that defines the kind is disabled, or is itself not ready.
+            Err(KubeError::NotFound { .. }) => {}
+            Err(error) => return Some(format!("could not list the objects of kind {}: {error}", kind.kind)),
+        }
     }
-    match world.call_api(API_REQUEST_TIMEOUT, objects.list(&platform::release_kind(), None, "")).await {
-        Ok(releases) => platform::describe_unready_releases(&releases, which),
-        Err(error) => Some(format!("could not list the platform's Helm releases: {error}")),
-    }
+    parts.describe_unready(&all)
 }

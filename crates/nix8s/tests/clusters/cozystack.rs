@@ -98,6 +98,9 @@ fn an_upgrade_waits_for_all_releases(lab: &Lab) {
     assert_plan_waits(lab, "packages-are-not-ready");
     assert!(!list_steps(lab).contains(&"install-platform".to_owned()));
     release("True");
+    assert_plan_waits(lab, "packages-are-not-ready");
+    let ready = r#"{"status":{"conditions":[{"type":"Ready","status":"True"}]}}"#;
+    sh(lab, &format!("kubectl patch package/cozystack.cozystack-platform --type=merge --patch='{ready}'"));
     let _running = Apply::begin(lab);
     eventually(lab, &format!("kubectl set env {OPERATOR} --list | grep VERSION=v1.6.2"));
 }

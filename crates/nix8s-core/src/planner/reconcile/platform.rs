@@ -4,6 +4,7 @@ use super::assessment::context::PlanContext;
 use super::builder::PlanBuilder;
 use crate::model::approval::Risk;
 use crate::objects::platform::is_later;
+use crate::objects::platform::parts::LINSTOR;
 use crate::planner::plan::Purpose;
 use crate::planner::plan::Reason;
 use crate::state::effect::Effect;
@@ -11,8 +12,13 @@ use crate::state::effect::EffectKind;
 
 /// Plans installing or upgrading the platform once the cluster is running.
 pub(super) fn plan(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>) {
-    let api = cx.api.filter(|_| cx.other_cluster.is_none());
-    let (Some(wanted), Some(api)) = (&cx.cluster.platform, api) else { return };
+    let Some(api) = cx.api.filter(|_| cx.other_cluster.is_none()) else { return };
+    let Some(wanted) = &cx.cluster.platform else {
+        if let Some(why) = api.unready_packages.clone() {
+            out.add_cluster_wait(Reason::PlatformIsNotReady { platform: LINSTOR.to_owned(), why });
+        }
+        return;
+    };
     let running = api.platforms.get(&wanted.name);
     if running == Some(&wanted.version) {
         if let Some(why) = api.unready_packages.clone() {

@@ -22,7 +22,7 @@ pub struct ObservedApi {
     pub nodes: BTreeMap<MachineName, ObservedNode>,
     /// Installed releases of platforms, by name.
     pub platforms: BTreeMap<String, String>,
-    /// Why the platform is not ready. Before an upgrade, the releases of the platform's tenants are checked as well.
+    /// Why the platform, or else LINSTOR, is not ready. Before an upgrade, the releases of the platform's tenants are checked as well.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub unready_packages: Option<String>,
     /// The state of object sets, by name: those that are configured, and those that were applied before.

@@ -17,6 +17,7 @@ use crate::model::MachineName;
 use crate::model::ObjectSet;
 use crate::model::ObjectSource;
 use crate::model::Role;
+use crate::objects::platform::parts;
 use crate::value::syntax::tree::Tree;
 
 /// The partition that `partitionFromRoot` leaves for LINSTOR.
@@ -107,7 +108,7 @@ pub fn build_objects(cluster: &Tree, members: &[Member<'_>], others: &[ObjectSet
         // A StorageClass cannot be changed in place. Existing volumes keep the parameters that they were created with.
         replace: true,
         after: brought.map(|set| set.name.clone()),
-        ..ObjectSet::for_feature("linstor", objects)
+        ..ObjectSet::for_feature(parts::LINSTOR, objects)
     })
 }
 
