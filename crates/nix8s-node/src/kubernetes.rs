@@ -234,7 +234,9 @@ fn remove_state(
     if distribution == Distribution::Kubeadm && machine.resolve_path("/sys/class/net/cni0").exists() {
         machine.run(&["ip", "link", "delete", "cni0"])?;
     }
-    for path in leaves {
+    let of_network =
+        if kept_of_agent.is_empty() { list_network_leftovers(machine, distribution) } else { Vec::new() };
+    for path in of_network.iter().chain(leaves) {
         let at = machine.resolve_path(path);
         let removed = match at.is_dir() {
             true if *path == CNI_CONFIG_DIRECTORY => empty_directory(&at, &[]),
@@ -251,6 +253,27 @@ fn remove_state(
         }
     }
     Ok(())
+}
+
+/// The state of the pod network, which the machine's next cluster would take for its own. Other programs of the machine may use the
+/// same directories, so each directory is listed only if the cluster has used it.
+fn list_network_leftovers(machine: &Machine, distribution: Distribution) -> Vec<&'static str> {
+    let mut paths = Vec::new();
+    let mut networks =
+        fs::read_dir(machine.resolve_path(CNI_CONFIG_DIRECTORY)).into_iter().flatten().flatten();
+    if networks.any(|file| file.file_name().to_string_lossy().contains("kube-ovn")) {
+        // The databases of Kube-OVN: in Cozystack, and with the chart's defaults.
+        paths.extend(["/var/lib/ovn", "/var/lib/openvswitch", "/etc/origin/ovn", "/etc/origin/openvswitch"]);
+    }
+    // The built-in flannel has a directory of its own.
+    let agent = machine.resolve_path(K3S_AGENT);
+    if distribution == Distribution::K3s
+        && agent.join("etc/containerd").exists()
+        && !agent.join("etc/flannel").exists()
+    {
+        paths.push(CNI_CONFIG_DIRECTORY);
+    }
+    paths
 }
 
 /// Removes a directory. A disk that is mounted in it, such as etcd's own, stays mounted and is emptied.

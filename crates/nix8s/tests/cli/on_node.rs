@@ -378,6 +378,23 @@ fn kubeadm_is_begun_in_a_unit_with_what_it_needs_and_without_secrets() {
     assert_eq!(ran.stderr, "error[N8S-0215]: another kubeadm still runs on this machine\n");
 }
 
+#[test]
+fn cleaning_removes_the_state_of_a_pod_network_only_if_the_cluster_has_used_it() {
+    for (network, of_k3s, stays) in [("10-kube-ovn", "containerd", false), ("nerdctl", "flannel", true)] {
+        let project = Project::new("");
+        project.programs(&[("systemctl", "exit 0"), ("k3s-killall.sh", "exit 0")]);
+        project.write("var/lib/rancher/k3s/agent/etc/containerd/config.toml", b"");
+        project.write(&format!("var/lib/rancher/k3s/agent/etc/{of_k3s}/file"), b"");
+        let files = [&format!("etc/cni/net.d/{network}.conflist"), "var/lib/ovn/ovnnb_db.db"];
+        files.iter().for_each(|file| project.write(file, b""));
+        let root = project.path().display().to_string();
+        let mut command = project.command(&["on-node", "--root", &root, "clean", "--destroy", "k3s"]);
+        let ran = Ran::from(command.env("PATH", format!("{root}/bin:/usr/bin:/bin")).output().unwrap());
+        assert_eq!(ran.code, 0, "{}", ran.stderr);
+        assert_eq!(files.map(|file| project.path().join(file).exists()), [stays; 2]);
+    }
+}
+
 /// With a disk mounted in place of etcd's own: cleans the machine, lists the remaining files, and probes it.
 const WITH_A_DISK: &str = "
 k3s=$1/var/lib/rancher/k3s
