@@ -3,6 +3,7 @@
   lib,
   config,
   cluster,
+  node,
   ...
 }:
 let
@@ -14,7 +15,8 @@ lib.mkMerge [
     nix8s.extensions.monitoring.enable = lib.mkIf cluster.monitoring.enable (needed true);
   }
 
-  (lib.mkIf (cfg.enable && cfg.nodeExporter) {
+  # Cozystack runs its own exporter on the same port of every node.
+  (lib.mkIf (cfg.enable && cfg.nodeExporter && !(cluster.cozystack.enable && node.role != "none")) {
     services.prometheus.exporters.node = {
       enable = preferred true;
       # Prometheus connects from another machine.

@@ -119,6 +119,8 @@ in
           pkgs.nfs-utils
         ];
 
+        # Piraeus mounts /etc/lvm in a container, in which a link to the store would lead nowhere.
+        environment.etc."lvm/lvm.conf".mode = "0644";
         # The host's LVM must ignore volume groups on tenants' disks. The machine's own volume groups may be on LUKS devices, which
         # stay visible.
         environment.etc."lvm/lvm.conf".text =

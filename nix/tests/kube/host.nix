@@ -175,6 +175,11 @@ in
       (t.contains config.environment.etc."lvm/lvm.conf".text ''"r|^/dev/dm-.*|"'')
       (t.equal (builtins.filter (a: !a.assertion) config.assertions) [ ])
     ];
+  "Cozystack: the host leaves port 9100 to the platform's exporter" =
+    let
+      given = lib.recursiveUpdate (cozystack "k3s") { member.extensions.monitoring.enable = true; };
+    in
+    t.equal (t.config given).services.prometheus.exporters.node.enable false;
   "Cozystack: the machine's own volume groups are seen where disks are encrypted" =
     let
       given = lib.recursiveUpdate (cozystack "k3s") {
