@@ -11,7 +11,7 @@ use crate::value::syntax::report::Path;
 use crate::value::syntax::report::Problem;
 use crate::value::syntax::report::Report;
 
-/// Checks the variant, the API endpoint and the address families.
+/// Checks the variant, the domain, the API endpoint and the address families.
 pub fn check_requirements(cx: &CheckContext<'_>, facts: &Facts<'_>, ha: &Ha, report: &mut Report) {
     if !is_installed(cx.tree) {
         return;
@@ -43,6 +43,13 @@ pub fn check_requirements(cx: &CheckContext<'_>, facts: &Facts<'_>, ha: &Ha, rep
         Some(_) => {
             warn(&variant, "Cozystack has no such variant", "use isp-full-generic, isp-hosted or default");
         }
+    }
+    if facts.domain != "cozy.local" {
+        warn(
+            &["clusterDomain"],
+            "several charts of Cozystack always use the domain cozy.local",
+            "remove the cluster domain",
+        );
     }
     match facts.endpoint {
         None => warn(
