@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::collections::BTreeSet;
 
 use nix8s_core::model::MachineName;
+use nix8s_core::model::Provisioner;
 use nix8s_core::model::approval::Risk;
 use nix8s_core::planner::plan::Reason;
 use nix8s_core::planner::plan::Step;
@@ -212,11 +213,20 @@ pub fn detect_resolved_waits(view: View<'_>) -> impl Fn(&Wait) -> bool {
     // A machine that was just installed is booting, so this wait ends without the user.
     let boots = |wait: &Wait| matches!(wait.reason, Some(Reason::FirstStart { .. }));
     let is_booting = view.plan.waits.iter().any(boots);
+    let runs_terraform = view
+        .plan
+        .steps
+        .iter()
+        .any(|step| matches!(step.effect.kind(), EffectKind::PlanMachines | EffectKind::ApplyMachines));
     move |wait: &Wait| {
         let machine = wait.machine.as_ref();
         let is_silent = matches!(wait.cause, Cause::Silent | Cause::NotThereYet) && machine.is_some();
         let is_unknown = wait.cause == Cause::Unknown;
+        let configured = machine.and_then(|name| view.cluster.machines.get(name));
+        let is_created =
+            runs_terraform && configured.is_some_and(|machine| machine.provisioner == Provisioner::Terraform);
         boots(wait)
+            || wait.cause == Cause::NotThereYet && is_created
             || (is_silent || is_unknown) && starts(machine)
             || is_unknown && (is_booting || foreseen(machine))
     }
