@@ -8,6 +8,14 @@
   overrides ? { },
 }:
 let
+  # The earlier tools document `nix run .#kubeconfig-prod >FILE`. Pipes and logs get only its path, because they must not get credentials.
+  fillEmptyFile = ''
+    if [ $# = 0 ] && [ -f /dev/stdout ] && [ ! -s /dev/stdout ] && [ ! /dev/stdout -ef /dev/stderr ]; then
+      ${pkgs.coreutils}/bin/chmod 600 /dev/stdout || exit
+      set -- --out -
+    fi
+  '';
+
   # The last command line gets the user's arguments.
   app =
     name: given:
@@ -19,6 +27,7 @@ let
       program = toString (
         pkgs.writeShellScript "nix8s-${name}" (
           lib.concatMapStrings (line: "${lib.getExe nix8s} ${line} || exit\n") (lib.init lines)
+          + lib.optionalString (lib.hasPrefix "kubeconfig" name) fillEmptyFile
           + "exec ${lib.getExe nix8s} ${lib.last lines} \"$@\"\n"
         )
       );

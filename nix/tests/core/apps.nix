@@ -6,6 +6,7 @@ let
   apps = import ../../outputs/apps.nix {
     inherit lib;
     pkgs.writeShellScript = _: text: text;
+    pkgs.coreutils = "/coreutils";
     nix8s = {
       type = "derivation";
       name = "nix8s";
