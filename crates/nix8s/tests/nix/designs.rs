@@ -1,74 +1,11 @@
 //! Projects with the structure of the earlier tools' examples, read by the real binary and a real Nix.
-#![expect(clippy::unwrap_used, reason = "a test says by a panic that it failed")]
 
-use std::path::Path;
-use std::process::Command;
+mod apps;
+mod project;
 
-use tempfile::TempDir;
+use project::Project;
 
 use crate::ROOT;
-
-/// A copy of a directory of tests/designs, in which shell scripts run.
-struct Project(TempDir);
-
-impl Project {
-    fn copy(design: &str) -> Option<Self> {
-        crate::nix()?;
-        let project = Self(tempfile::tempdir().unwrap());
-        std::fs::create_dir(project.0.path().join("project")).unwrap();
-        project.run(&format!("cp -r {ROOT}/crates/nix8s/tests/designs/{design}/. .; git init --quiet"));
-        Some(project)
-    }
-
-    /// Points the inputs of the project's flake to the checkouts, and to a copy of this repository's flake.
-    fn with_inputs(design: &str) -> Option<Self> {
-        let ([nixpkgs, disko, flake_parts], project) = (crate::inputs()?, Self::copy(design)?);
-        crate::copy_sources(&project.0.path().join("nix8s"));
-        project.run(&format!(
-            r#"sed -i 's|github:NixOS[^"]*|path:{nixpkgs}|; s|github:nix-community/disko|path:{disko}|; s|github:hercules[^"]*|path:{flake_parts}|' ~/nix8s/flake.nix
-            rm ~/nix8s/flake.lock; nix flake lock ~/nix8s
-            [ -e flake.nix ] || exit 0
-            sed -i "s|@nixpkgs@|{nixpkgs}|; s|@disko@|{disko}|; s|@nix8s@|$HOME/nix8s|" flake.nix
-            git add --all; nix flake lock"#
-        ));
-        Some(project)
-    }
-
-    /// Runs a script that has to succeed, and returns all of its output.
-    #[track_caller]
-    fn run(&self, script: &str) -> String {
-        let programs =
-            [std::env::var("NIX8S_NIX").unwrap_or_default(), env!("CARGO_BIN_EXE_nix8s").to_owned()];
-        let path: String = programs
-            .iter()
-            .filter_map(|program| Some(format!("{}:", Path::new(program).parent()?.display())))
-            .collect();
-        let mut shell = Command::new("bash");
-        shell
-            .args(["-euc", &format!("exec 2>&1\n{script}")])
-            .current_dir(self.0.path().join("project"))
-            .env_clear();
-        shell.env("HOME", self.0.path()).env("PATH", path + &std::env::var("PATH").unwrap());
-        let output = shell
-            .env("NIX_CONFIG", "experimental-features = nix-command flakes\nsubstituters =\nflake-registry =")
-            .output()
-            .unwrap();
-        let stdout = String::from_utf8(output.stdout).unwrap();
-        assert!(output.status.success(), "{script}: {stdout}");
-        stdout
-    }
-
-    #[track_caller]
-    fn expect(&self, script: &str, parts: &[&str]) {
-        let output = self.run(script);
-        parts.iter().for_each(|part| assert!(output.contains(part), "no {part:?} after {script}: {output}"));
-    }
-}
-
-/// The command line of an app. The app itself cannot be built without a complete nixpkgs.
-fn simulate_app(name: &str) -> String {
-    format!("$(nix eval --raw .#apps.x86_64-linux.{name}.meta.description) --simulate")
-}
 
 #[test]
 fn a_flake_of_cozystack_bootstrap_deploys_its_own_systems() {
@@ -89,10 +26,11 @@ fn a_flake_of_cozystack_bootstrap_deploys_its_own_systems() {
         "nix eval .#packages.x86_64-linux --apply builtins.attrNames",
         &["deploy-cp1", "dry-run", "rebuild-worker1", "reset", "status"],
     );
-    let bootstrap = simulate_app("bootstrap");
+    project.expect("nix8s config show", &["daemon: true", "interval: 30s"]);
+    let check = "test: builtins.seq test.drvPath test.nodes.cp.nix8s.kubeadm.documents.ClusterConfiguration";
     project.expect(
-        &format!("{bootstrap} --dry-run; {bootstrap} --yes --phase provision; {bootstrap} --yes"),
-        &["post-join-1", "prod-cluster is as configured"],
+        &format!("nix eval --json .#checks.x86_64-linux.vm-cluster --apply '{check}'"),
+        &[r#""podSubnet":"10.244.0.0/16""#, r#""proxy":{"disabled":true}"#],
     );
 }
 
@@ -114,32 +52,17 @@ fn a_hook_that_is_a_package_is_planned_and_paths_stay_in_the_project() {
 }
 
 #[test]
-fn a_flake_of_nix8s_0_6_has_extension_modules_and_working_apps() {
+fn a_flake_of_nix8s_0_6_has_extension_modules() {
     let Some(project) = Project::with_inputs("flake-parts") else { return };
     project.expect("nix8s validate --full", &["clusters.dev.ingress", "2 checks passed"]);
     project.expect(
         "nix eval .#nixosConfigurations.dev-server.config.environment.etc.ingress.text",
         &["dev.example.com /dev/vda --disable=traefik"],
     );
-    project.expect(&(simulate_app("lima-up-dev") + " --yes"), &["dev is as configured"]);
-    project.expect(&simulate_app("rebuild-dev-all"), &["dev-agent: switch", "dev-server: switch"]);
     project.expect(
         "sed -i s/ingress.host/ingress.name/ flake.nix; ! nix8s validate",
         &["ingress.host is required"],
     );
-}
-
-#[test]
-fn the_apps_of_nix8s_0_6_work_in_their_printed_order() {
-    let Some(project) = Project::with_inputs("flake-parts") else { return };
-    project.run(r"sed -i 's|ingress.host|secrets = import ./secrets/dev.nix;\n&|; s/192.168.105/192.168.1/' flake.nix");
-    let generate = "$(nix eval --raw .#apps.x86_64-linux.gen-secrets.meta.description) dev";
-    project.expect(&format!("! {generate}"), &["secrets.file"]);
-    project.run(r#"sed -i 's|secrets = import.*|secrets.file = "secrets/dev.yaml";|' flake.nix"#);
-    project.run(&format!("{generate}; test -s secrets/dev.yaml"));
-    for app in ["nixos-anywhere-dev-server", "nixos-anywhere-dev-all"] {
-        project.run(&(simulate_app(app) + " --yes"));
-    }
 }
 
 #[test]

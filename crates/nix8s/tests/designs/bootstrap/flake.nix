@@ -106,6 +106,13 @@
           };
         };
 
+        bootstrap.reconcilers.inventory = {
+          interval = 30;
+          package = pkgs.writeShellScriptBin "inventory" ''
+            while true; do sleep "$RECONCILE_INTERVAL"; done
+          '';
+        };
+
         reconciler.hooks = {
           preProvision = [ ];
           postJoin = [ (pkgs.writeShellScriptBin "notify" "true") ];
@@ -119,6 +126,11 @@
       nixosConfigurations = cozystack-bootstrap.lib.mkClusterNodes {
         inherit (self) clusterConfig;
         inherit nixpkgs;
+      };
+      checks.x86_64-linux = cozystack-bootstrap.lib.mkClusterChecks {
+        inherit (self) clusterConfig;
+        inherit nixpkgs;
+        system = "x86_64-linux";
       };
       apps.x86_64-linux.bootstrap = cozystack-bootstrap.lib.mkBootstrapApp {
         inherit (self) clusterConfig;
