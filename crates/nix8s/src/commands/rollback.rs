@@ -87,7 +87,20 @@ pub fn run(cx: &Cx<'_>, args: &RollbackArgs) -> Result<Exit, CliError> {
     }
     let locked = lock_cluster(cx, cluster, Task::Rollback)?;
     let hold = choose_hold(cx, &locked, *to)?;
-    let closing_line = format!("{name} runs the systems of run {}.", hold.run);
+    let runs = list_earlier_runs(&read_all_events(&locked.state)?);
+    let run = runs.iter().find(|run| (run.number, run.at) == (hold.run, hold.at));
+    let returns =
+        |name| hold.machines.contains_key(name) && run.is_none_or(|run| run.systems.contains_key(name));
+    let others: Vec<_> = locked.cluster.machines.keys().filter(|name| !returns(*name)).collect();
+    let mut closing_line = format!("{name} runs the systems of run {}.", hold.run);
+    if !others.is_empty() {
+        let others = names::format_list(&others, cx.out.detail);
+        cx.out.print_warning(&format!(
+            "the rollback leaves out machines that are skipped or were installed after that run: {others}. \
+             To undo the change there, correct the configuration, and run `nix8s apply`."
+        ));
+        closing_line = format!("{name} runs the systems of run {}, except on {others}.", hold.run);
+    }
     run_task(
         cx,
         &locked,

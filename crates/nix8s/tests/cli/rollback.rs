@@ -32,6 +32,16 @@ fn update_cluster(distribution: &str) -> (Project, Vec<String>) {
 }
 
 #[test]
+fn a_rollback_names_a_machine_that_the_earlier_run_did_not_have() {
+    let project = install_cluster("k3s", 1);
+    edit_configuration(&project, "server: { ", "server: { boot: { kernelParams: [one] }, ");
+    edit_configuration(&project, "w1:", "w2: { node: server, role: worker, ip: 10.0.0.22 }\n      w1:");
+    run_checked(&project, "apply --yes --simulate");
+    let ran = run(&project, ROLLBACK);
+    assert!(ran.stdout.lines().last().unwrap().contains("prod-w2"), "{}", ran.stdout);
+}
+
+#[test]
 fn a_rollback_builds_nothing_and_holds_until_the_configuration_changes() {
     for distribution in ["k3s", "kubeadm"] {
         let (project, first) = update_cluster(distribution);
