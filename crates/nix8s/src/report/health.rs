@@ -124,7 +124,7 @@ pub fn describe_services(health: &Health) -> Vec<(&'static str, String)> {
     let largest =
         health.machines.values().filter_map(|machine| machine.etcd?.data).max_by_key(|data| data.size);
     let size = largest
-        .map(|data| format!(", {} MB, {} in use", data.size >> 20, data.used >> 20))
+        .map(|data| format!(", {} MB, {} in use", data.size.div_ceil(1 << 20), data.used.div_ceil(1 << 20)))
         .unwrap_or_default();
     let etcd = health.etcd.map(|etcd| match etcd.has_quorum {
         true if etcd.unknown > 0 => format!(
