@@ -127,7 +127,7 @@ fn examine_secrets(cluster: &Cluster, facts: &Facts) -> Vec<Finding> {
         Finding::warning(
             Check::Secrets,
             text,
-            "`nix8s secrets generate` or `nix8s apply` creates the missing secrets.",
+            "`nix8s secrets generate` creates the missing secrets, and an age key if you have none.",
         )
     }]
 }
