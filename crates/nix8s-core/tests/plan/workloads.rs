@@ -316,6 +316,7 @@ fn dns_gets_two_pods_as_soon_as_two_nodes_can_run_them() {
     for (taint, seen, expected) in [
         ("CriticalAddonsOnly=true:NoSchedule", (1, false), Some(2)),
         ("CriticalAddonsOnly=true:NoSchedule", (2, true), None),
+        ("node.cilium.io/agent-not-ready:NoSchedule", (2, true), None),
         ("gpu:PreferNoSchedule", (5, false), Some(5)),
         ("gpu:NoSchedule", (2, true), Some(1)),
         ("gpu:NoSchedule", (1, false), None),
