@@ -16,7 +16,7 @@ if [ -n "$(awk '$1 == "memory" && $2 != 0' /proc/cgroups)" ]; then
   mount -t cgroup -o none,name=systemd cgroup /sys/fs/cgroup/systemd
 fi
 # On a machine, systemd mounts the BPF file system.
-if [ -L /usr/bin/cilium-agent ]; then mount -t bpf --mkdir --make-shared bpf /sys/fs/bpf; fi
+if [ -d /opt/kubernetes/programs/cilium ]; then mount -t bpf --mkdir --make-shared bpf /sys/fs/bpf; fi
 # A kubelet changes these sysctls, which apply to the whole computer. Let the kubelet write to copies instead.
 copies=/run/kubernetes/sys
 for setting in kernel/keys/root_maxbytes kernel/keys/root_maxkeys kernel/panic kernel/panic_on_oops vm/overcommit_memory vm/panic_on_oom; do
