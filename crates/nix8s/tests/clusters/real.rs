@@ -124,10 +124,12 @@ pub fn edit(lab: &Lab, change: impl FnOnce(String) -> String) {
 /// Gives a key of the cluster a value, in YAML of one line; without one, removes the key.
 pub fn set(lab: &Lab, key: &str, value: &str) {
     edit(lab, |text| {
-        let others = text.lines().filter(|line| !line.starts_with(&format!("    {key}: ")));
+        // The keys of a template have the same indentation, and both have `network`.
+        let (templates, cluster) = text.split_at(text.find("clusters:").unwrap());
+        let others = cluster.lines().filter(|line| !line.starts_with(&format!("    {key}: ")));
         let text: String = others.map(|line| format!("{line}\n")).collect();
         let line = if value.is_empty() { String::new() } else { format!("    {key}: {value}\n") };
-        text.replace("    members:\n", &format!("{line}    members:\n"))
+        templates.to_owned() + &text.replace("    members:\n", &format!("{line}    members:\n"))
     });
 }
 
