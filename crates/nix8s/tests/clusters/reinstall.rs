@@ -18,15 +18,16 @@ const CONTROL_PLANES: [&str; 3] = ["cp1", "cp2", "cp3"];
 const STARTED: &str = "/step/id";
 const ENDED: &str = "/id";
 
-/// The events at which the API server becomes unreachable, and whether nix8s is also killed there.
-const DISTURBANCES: [(&str, &str, bool); 7] = [
-    (STARTED, "leave-etcd:prod-cp1", true),
-    (STARTED, "install:prod-cp1", true),
-    (ENDED, "join:prod-cp1", false),
-    (ENDED, "leave-etcd:prod-cp2", false),
-    (STARTED, "join:prod-cp2", true),
-    (ENDED, "drain:prod-cp3", false),
-    (ENDED, "clean:prod-cp3", true),
+/// The events at which the API server becomes unreachable, and whether nix8s is also killed there. The number is the machine's turn:
+/// etcd's leader goes last, so the order of the machines is not known beforehand.
+const DISTURBANCES: [(&str, &str, usize, bool); 7] = [
+    (STARTED, "leave-etcd", 0, true),
+    (STARTED, "install", 0, true),
+    (ENDED, "join", 0, false),
+    (ENDED, "leave-etcd", 1, false),
+    (STARTED, "join", 1, true),
+    (ENDED, "drain", 2, false),
+    (ENDED, "clean", 2, true),
 ];
 
 #[test]
@@ -129,9 +130,19 @@ fn apply_with_disturbances(lab: &Lab) {
     firewall("--append");
     let mut apply = begin();
     end_outage(&mut apply);
-    for (event, step, is_killed) in DISTURBANCES {
-        apply.wait_until(step, |output| count_events(output, event, step) > 0);
+    let mut order: Vec<&str> = Vec::new();
+    for (event, kind, turn, is_killed) in DISTURBANCES {
+        let find_machine = |output: &str| {
+            let mut candidates = CONTROL_PLANES.into_iter().filter(|name| !order[..turn].contains(name));
+            candidates.find(|name| count_events(output, event, &format!("{kind}:prod-{name}")) > 0)
+        };
+        apply.wait_until(kind, |output| find_machine(output).is_some());
         firewall("--append");
+        let machine = find_machine(&apply.output()).unwrap();
+        if order.len() == turn {
+            order.push(machine);
+        }
+        assert_eq!(order[turn], machine, "one control plane after the other");
         if is_killed {
             apply.gets_killed();
             apply = begin();
