@@ -20,6 +20,7 @@ use crate::real::nix8s;
 use crate::real::run_everywhere;
 use crate::real::secrets;
 use crate::real::voters;
+use crate::whole::PENDING_POD;
 
 /// The policy that allows a run to remove machines.
 const POLICY: &str = "policy: { remove: true }\n";
@@ -73,7 +74,8 @@ fn web(kubernetes: &Cluster<'_>, replicas: usize) {
         "spec": {{ "minAvailable": {replicas}, "selector": {{ "matchLabels": {{ "app": "web" }} }} }} }}"#
     );
     kubernetes.send_request("POST", BUDGETS, &budget).unwrap();
-    kubernetes.wait_until(&format!("{BUDGETS}/web"), &format!(".status.expectedPods == {replicas}"));
+    kubernetes.send_request("POST", "/api/v1/namespaces/default/pods", PENDING_POD).unwrap();
+    kubernetes.wait_until(&format!("{BUDGETS}/web"), &format!(".status.expectedPods == {}", replicas + 1));
 }
 
 const BUDGETS: &str = "/apis/policy/v1/namespaces/default/poddisruptionbudgets";

@@ -26,6 +26,11 @@ use crate::real::text;
 /// An activation script that enables the network, even if the previous system has disabled it.
 const UP: &str = r#""activation": "ip link set eth0 up""#;
 
+/// A pod that the budget `web` covers, and that never starts. The budget then has a pod to spare in theory, and holds up the drain.
+/// Without this pod, the plan would refuse to begin the drain.
+pub const PENDING_POD: &str = r#"{ "apiVersion": "v1", "kind": "Pod", "metadata": { "name": "pending", "labels": { "app": "web" } },
+    "spec": { "nodeSelector": { "example.com/lab": "no" }, "containers": [{ "name": "web", "image": "lab/web:1" }] } }"#;
+
 /// A cluster of the lab's hosts, with an age identity and secrets.
 fn project(lab: &Lab) {
     lab.write_k3s_cluster(&[("w1", UP)]);
@@ -47,7 +52,8 @@ pub fn rolls_out_under_a_budget(lab: &Lab, distribution: Distribution) {
     let budget = r#"{ "apiVersion": "policy/v1", "kind": "PodDisruptionBudget", "metadata": { "name": "web" },
         "spec": { "minAvailable": 5, "selector": { "matchLabels": { "app": "web" } } } }"#;
     apply(lab, "budget", budget);
-    kubernetes.wait_until(&format!("{budgets}/web"), ".status.expectedPods == 5");
+    apply(lab, "pending", PENDING_POD);
+    kubernetes.wait_until(&format!("{budgets}/web"), ".status.expectedPods == 6");
 
     let kernel = r#""kernel": "6.18""#;
     let hosts = ["cp1", "cp2", "cp3", "w1", "w2"];
