@@ -61,6 +61,8 @@ fn five_machines_become_a_kubeadm_cluster_with_kube_vip() {
     let Some(lab) = lab.filter(|lab| lab.provide_program_or_skip("helm")) else { return };
     let mut settings = choose_kubeadm();
     settings["kubeadm"] = read_container_settings("kubeadm");
+    // `init` writes `mode: keepalived`. Without that key, kubeadm gets kube-vip.
+    settings["ha"] = json!({ "vip": VIP });
     let user = install_cluster(&lab, &settings);
     let holder = move_address(&lab, &user);
     let lease =
