@@ -63,8 +63,8 @@ Version: $version
 Architecture: $architecture
 Maintainer: The nix8s authors
 Installed-Size: $(du --summarize --apparent-size --block-size=1024 "$work/data" | cut -f1)
-Recommends: openssh-client
-Suggests: nix-bin
+Recommends: openssh-client, curl, ca-certificates, git
+Suggests: nix-bin (>= 2.19)
 Section: admin
 Priority: optional
 Description: Kubernetes on NixOS, from bare machines, from one declaration
