@@ -29,11 +29,12 @@ fn read_deployed(lab: &Lab) -> [String; 2] {
 
 /// Makes a backup due, and waits until the service has made it.
 fn await_backup(lab: &Lab) {
-    let before = sh(lab, "ls ~/backups/* | wc -l; rm ~/.local/state/nix8s/prod/backup.json");
+    let before = sh(lab, "ls ~/backups/* | wc -l");
+    // The service may still be finishing the previous backup, and then writes its record again.
     eventually(
         lab,
         &format!(
-            "tail ~/service.log; [ -e ~/.local/state/nix8s/prod/backup.json ] && [ $(ls ~/backups/* | wc -l) -gt {before} ]"
+            "tail ~/service.log; [ $(ls ~/backups/* | wc -l) -gt {before} ] || {{ rm -f ~/.local/state/nix8s/prod/backup.json; false; }}"
         ),
     );
 }
