@@ -186,6 +186,8 @@ pub fn comes_back_from_one_member(lab: &Lab, nodes: &[&str], distribution: Distr
     // The others return with their old data, one at a time, and join.
     for name in ["cp1", "cp2"] {
         lab.host(name).power_on();
+        // nix8s does not wait for a machine that was declared lost.
+        crate::real::eventually(lab, &format!("ssh-keyscan {name} | grep ed25519"));
         nix8s(lab, &["apply", "--yes", "--node", name], 0);
     }
     nix8s(lab, &["apply", "--yes"], 0);
