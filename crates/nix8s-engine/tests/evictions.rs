@@ -177,8 +177,8 @@ impl Others {
         let pods =
             || nodes().flat_map(|node| (0..PODS).map(move |pod| (node.clone(), format!("{node}-{pod}"))));
         self.many(pods().map(|(node, name)| {
-            // An unknown controller, so that no controller acts on it.
-            let owner = json!({ "apiVersion": "lab/v1", "kind": "Keeper", "name": "a", "uid": "a", "controller": true });
+            // An unknown controller, so that no controller acts on it. The pods of one such controller would leave one at a time.
+            let owner = json!({ "apiVersion": "lab/v1", "kind": "Keeper", "name": name, "uid": name, "controller": true });
             let body = json!({ "apiVersion": "v1", "kind": "Pod",
                 "metadata": { "name": name, "labels": { "on": node }, "ownerReferences": [owner] },
                 "spec": { "nodeName": node, "containers": [{ "name": "a", "image": "a" }] } });
