@@ -167,7 +167,8 @@ fn check_nixos_options(member: &Member<'_>, path: &Path<'_>, report: &mut Report
     let above = path.key("nixos");
     let packages = member.settings.tree.get_path(&["nixos", "environment", "systemPackages"]);
     let is_name = |item: &&Tree| item.text().is_some_and(|text| !text.contains(['/', ' ']));
-    if let Some(item) = packages.map(Tree::items).unwrap_or_default().iter().find(is_name) {
+    let expression = packages.filter(|packages| packages.text().is_some());
+    if let Some(item) = packages.map(Tree::items).unwrap_or_default().iter().find(is_name).or(expression) {
         let message = "environment.systemPackages takes Nix values, and not names".to_owned();
         report.add_error(Problem {
             code: code::UNFIT,

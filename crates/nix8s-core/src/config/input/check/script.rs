@@ -227,6 +227,19 @@ fn check_reconcilers(document: &Tree, report: &mut Report) {
         let path = above.key("reconcilers");
         let path = path.key(&entry.key);
         check_required_key(Some(&entry.tree), "run", &path, report);
+        let has_trigger = entry.tree.get("interval").is_some()
+            || entry.tree.get("watchPaths").is_some_and(|paths| !paths.items().is_empty());
+        if let Some(daemon) =
+            entry.tree.get("daemon").filter(|it| it.as_bool() == Some(false) && !has_trigger)
+        {
+            report.add_error(Problem {
+                code: code::UNFIT,
+                span: daemon.span,
+                path: &path.key("daemon"),
+                message: "is false, but nothing says when the program starts".to_owned(),
+                help: Some("set `interval` or `watchPaths`".to_owned()),
+            });
+        }
         all.push(DependencyNode {
             name: &entry.key,
             tree: &entry.tree,
