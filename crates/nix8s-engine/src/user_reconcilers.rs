@@ -262,7 +262,7 @@ impl<'a> Supervised<'a> {
         let backoff = || {
             BACKOFF_MIN.saturating_mul(1 << self.outcome.failures.saturating_sub(1).min(20)).min(BACKOFF_MAX)
         };
-        match (self.outcome.state, self.reconciler.interval) {
+        match (self.outcome.state, self.reconciler.interval.filter(|_| !self.reconciler.is_daemon)) {
             (State::Failed, None) => Some(backoff()),
             (State::Failed, Some(interval)) => Some(interval.max(backoff())),
             (State::Waiting | State::Running | State::Done | State::Stopped, interval) => interval,

@@ -113,6 +113,15 @@ async fn a_reconciler_that_ends_is_restarted_after_growing_pauses() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_daemon_that_crashes_does_not_wait_for_its_interval() {
+    let fakes = Fakes::new();
+    fakes.exec.on("NIX8S_RECONCILER=watch", [fail_with(1, "no"), Reply::Hangs]);
+    let daemon = UserReconciler { is_daemon: true, ..one_shot("./watch", 3600) };
+    during(&fakes, with(&[("watch", daemon)]), &WakeSender::new(), 100, 0).await;
+    assert_eq!(status_of(&fakes, "watch").starts, 2);
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_reconciler_starts_after_those_that_it_depends_on() {
     let fakes = Fakes::new();
     fakes.exec.on("NIX8S_RECONCILER=first", [fail_with(1, "not yet"), succeed_with("")]);
