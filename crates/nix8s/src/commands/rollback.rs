@@ -91,7 +91,9 @@ pub fn run(cx: &Cx<'_>, args: &RollbackArgs) -> Result<Exit, CliError> {
     let run = runs.iter().find(|run| (run.number, run.at) == (hold.run, hold.at));
     let returns =
         |name| hold.machines.contains_key(name) && run.is_none_or(|run| run.systems.contains_key(name));
-    let others: Vec<_> = locked.cluster.machines.keys().filter(|name| !returns(*name)).collect();
+    let is_removed = |name| locked.history.machines.get(name).is_some_and(|known| known.removed);
+    let others: Vec<_> =
+        locked.cluster.machines.keys().filter(|name| !returns(*name) && !is_removed(*name)).collect();
     let mut closing_line = format!("{name} runs the systems of run {}.", hold.run);
     if !others.is_empty() {
         let others = names::format_list(&others, cx.out.detail);

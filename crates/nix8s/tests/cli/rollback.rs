@@ -42,6 +42,16 @@ fn a_rollback_names_a_machine_that_the_earlier_run_did_not_have() {
 }
 
 #[test]
+fn a_rollback_does_not_name_a_removed_machine() {
+    let project = install_cluster("k3s", 1);
+    edit_configuration(&project, "server: { ", "server: { boot: { kernelParams: [one] }, ");
+    run_checked(&project, "node delete w1 --simulate");
+    run_checked(&project, "apply --yes --remove w1 --simulate");
+    let ran = run(&project, ROLLBACK);
+    assert!(ran.code == 0 && !ran.stdout.lines().last().unwrap().contains("prod-w1"), "{}", ran.all());
+}
+
+#[test]
 fn a_rollback_builds_nothing_and_holds_until_the_configuration_changes() {
     for distribution in ["k3s", "kubeadm"] {
         let (project, first) = update_cluster(distribution);
