@@ -10,6 +10,15 @@
       matchConfig.Name = "eth0";
       networkConfig.KeepConfiguration = "yes";
     };
+    # nix8s installs only a system that declares the machine's address. networkd uses the first match, and ignores this unit.
+    "50-declared" = {
+      matchConfig.Name = "eth0";
+      address = [
+        "10.80.0.11/24"
+        "10.80.0.12/24"
+        "10.80.0.13/24"
+      ];
+    };
   };
   environment.etc."rancher/k3s/config.yaml".text = builtins.toJSON {
     kubelet-arg = [
