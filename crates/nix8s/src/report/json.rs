@@ -6,6 +6,7 @@ use std::path::Path;
 use jiff::Timestamp;
 use nix8s_boot::news::News;
 use nix8s_core::doctor::Finding;
+use nix8s_core::health::Problem;
 use nix8s_core::model::ClusterName;
 use nix8s_core::model::MachineName;
 use nix8s_core::model::evaluation::difference::SystemChange;
@@ -78,6 +79,8 @@ pub enum Message<'a> {
         took_ms: u64,
         real_ms: u64,
         waits: &'a [Wait],
+        /// The health problems after the run, without notices, or null if the health was not checked. They do not change the exit code.
+        problems: Option<Vec<&'a Problem>>,
         /// Always empty. The field stays for scripts that read it.
         later: &'a [String],
         kubeconfig: Option<String>,

@@ -71,6 +71,7 @@ fn build_json_message<'a>(run: &Run<'a>) -> Message<'a> {
         took_ms: *took_ms,
         real_ms: u64::try_from(real.as_millis()).unwrap_or(u64::MAX),
         waits: list_waits(&report.ending),
+        problems: run.health.map(|health| health.list_alarms().collect()),
         later: &[],
         kubeconfig: find_kubeconfig_path(state),
     }
@@ -139,7 +140,7 @@ fn render_summary(output: &Output, run: &Run<'_>) -> String {
         out.extend(describe_cordons(state).map(|line| line + "\n"));
     }
     // Otherwise the waits above name the problems.
-    if report.ending == Ending::Converged {
+    if matches!(report.ending, Ending::Converged | Ending::InPart { .. }) {
         out.extend(render_alarms(output, cluster, run.health).map(|alarms| format!("But {alarms}")));
     }
     if detail == Detail::Quiet {

@@ -83,7 +83,7 @@ fn apply_prints_json_lines() {
     at round steps type waits
     at step type
     at id kind machine note took_ms type
-    cluster done ending failed kubeconfig later real_ms rolled_back rounds took_ms type version waits
+    cluster done ending failed kubeconfig later problems real_ms rolled_back rounds took_ms type version waits
     ");
 }
 

@@ -74,3 +74,22 @@ fn members_stay_members_while_the_api_is_down() {
     let status = project.run(&["status", "--simulate"]).stdout;
     assert!(status.contains("joined") && !status.contains("provisioned"), "{status}");
 }
+
+#[test]
+fn a_successful_run_names_the_problems_that_remain() {
+    let project = install_and_switch_off(&["w1"]);
+    let apply = ["apply", "--simulate", "--yes", "--node", "w2"];
+    let read_problems = || {
+        let ran = project.run(&[&apply[..], &["-o", "json"]].concat());
+        assert_eq!(ran.code, 0, "{}", ran.stdout);
+        let ended: Value = serde_json::from_str(ran.stdout.lines().last().unwrap()).unwrap();
+        ended["problems"].as_array().unwrap().clone()
+    };
+    let problems = read_problems();
+    assert!(matches!(&problems[..], [problem] if problem["severity"] == "critical"), "{problems:?}");
+    assert_snapshot!(project.run(&apply).stdout);
+
+    assert_eq!(project.run(&["simulate", "power-on", "w1"]).code, 0);
+    assert_eq!(project.run(&["apply", "--simulate", "--yes"]).code, 0);
+    assert!(read_problems().is_empty());
+}
