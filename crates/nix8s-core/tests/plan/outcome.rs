@@ -34,6 +34,16 @@ fn a_cluster_is_not_running_while_a_node_awaits_its_replacement() {
 }
 
 #[test]
+fn a_restore_reports_the_node_of_a_removed_machine_while_that_node_still_looks_ready() {
+    let mut world = ready(K3s, &["cp1", "w1"]);
+    world.silence("w1");
+    let history = world.history("w1");
+    (history.delete, history.removed) = (true, true);
+    world.approval.task = Some(Task::Rejoin);
+    assert!(list_reasons(&world).contains(&Reason::NodeAwaitsApply { name: name("w1") }));
+}
+
+#[test]
 fn the_former_etcd_of_replaced_control_planes_is_not_taken_for_the_cluster() {
     let mut world = ready(K3s, &["cp1", "cp2", "cp3"]);
     world.unhealthy("cp1");

@@ -103,7 +103,8 @@ fn report_unhealthy_members(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>)
 fn explain_stopped_node(view: &MachineView<'_>) -> Option<Reason> {
     let name = view.name.clone();
     let is_down = match view.node {
-        NodeState::Present(node) => !node.ready,
+        // A restore brings back the Node of a removed machine, which looks Ready for most of a minute.
+        NodeState::Present(node) => !node.ready || view.history.removed,
         NodeState::Unknown => view.history.joined.is_some(),
         NodeState::Absent => false,
     };
