@@ -121,7 +121,8 @@ macro_rules! add_upkeep_reasons {
          data up with {}"
         => EraseForeign { machine: name };
     [Refused] WasLeftBehind { name: MachineName }
-        "{name} was declared lost, and must stay off while it has its old etcd data: give it a new disk and run {}, or remove it with {}"
+        "{name} was declared lost, and must stay off while it has its old etcd data: give it a new disk and run {}, or remove it with {}; \
+         if you have just switched it on, try again when it answers"
         => Replace { machine: name }, DeclareLost { machine: name };
     [Refused] RemovedRunsFormerCluster { name: MachineName }
         "{name} was removed, and runs the former etcd as a second cluster: switch the machine off, and erase its disk before you use it again";
