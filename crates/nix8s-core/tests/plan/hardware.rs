@@ -361,5 +361,12 @@ fn the_system_must_keep_the_address_at_which_the_machine_answers() {
         verdict(&world)
     };
     assert_eq!([verdict_for(true, &[], true), verdict_for(false, &["10.0.0.2"], false)], ["fits"; 2]);
-    assert_snapshot!([verdict_for(false, &[], true), verdict_for(true, &["10.0.0.9"], false)].join("\n"));
+    assert_snapshot!(
+        [
+            verdict_for(false, &[], true),
+            verdict_for(true, &["10.0.0.9"], false),
+            verdict_for(true, &[], false)
+        ]
+        .join("\n")
+    );
 }

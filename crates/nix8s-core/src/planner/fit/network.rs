@@ -138,6 +138,9 @@ pub(super) fn check_address_survives(pair: &Comparison<'_>) -> Option<Misfit> {
         host.into_iter().chain(pair.machine.ip).find(|it| it.is_ipv4() && is_held(it) && !is_kept(it))?;
     let (mismatch, correction) = match system.has_dhcp {
         true => (Mismatch::NotLeased { address: address.to_string() }, Correction::MakeStatic),
+        false if system.fixed.is_empty() => {
+            (Mismatch::NoAddress { address: address.to_string() }, Correction::KeepAddress)
+        }
         false => (
             Mismatch::AddressIsLost { address: address.to_string(), has: List::new(&system.fixed) },
             Correction::KeepAddress,

@@ -48,6 +48,7 @@ sentences! {
         "has its address on {interface} now, but its system would put the address on {configured}";
     NotLeased { address: String } "has the static address {address}, but its system would only ask a DHCP server for an address";
     AddressIsLost { address: String, has: List } "is reached at {address}, but its system would only have {has}";
+    NoAddress { address: String } "is reached at {address}, but its system would have no address";
     DiskDriver { disk: String, modules: List } "needs {modules} for its system disk {disk}, but the initrd lacks that driver";
     EarlierInitrd { disk: String, modules: List }
         "needs {modules} for its system disk {disk}, but its flake uses an older nix8s version, whose initrd lacks that driver";
