@@ -150,14 +150,23 @@ pub fn share_request<T>(
     cluster: &ClusterName,
     request: impl FnOnce() -> Result<T, CliError>,
 ) -> Result<T, CliError> {
-    let fleet = known_clusters::try_load_fleet(cx).map(|fleet| vm_records::add_vm_addresses(cx, fleet));
-    let Some(cluster) = fleet.and_then(|mut fleet| fleet.clusters.remove(cluster)) else { return request() };
-    let is_reachable = exchange_record(cx, &cluster)?;
+    let cluster = load_cluster(cx, cluster);
+    let exchange = || cluster.as_ref().map_or(Ok(false), |cluster| exchange_record(cx, cluster));
+    let is_reachable = exchange()?;
     let result = request()?;
-    if !(is_reachable && exchange_record(cx, &cluster)?) {
+    if !(is_reachable && exchange()?) {
         cx.out.print_message("This request is saved only on this computer, so run the next `apply` here.");
     }
     Ok(result)
+}
+
+/// Imports the requests of other computers, if the configuration can be read and a control plane answers.
+pub fn import_requests(cx: &Cx<'_>, cluster: &ClusterName) -> Result<(), CliError> {
+    load_cluster(cx, cluster).map_or(Ok(()), |cluster| exchange_record(cx, &cluster).map(drop))
+}
+
+fn load_cluster(cx: &Cx<'_>, name: &ClusterName) -> Option<Arc<Cluster>> {
+    vm_records::add_vm_addresses(cx, known_clusters::try_load_fleet(cx)?).clusters.remove(name)
 }
 
 /// Exchanges the shared record with the control planes. Returns whether they have the record now, or will get it from the process

@@ -66,6 +66,9 @@ pub struct Approval {
     /// confirm each such disk at a terminal.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub offered: BTreeSet<MachineName>,
+    /// Machines whose pending removal is approved, whatever the policy says (`--remove`).
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub remove: BTreeSet<MachineName>,
     /// Machines that may be removed or erased, although they have the only copy of a volume (`--lose-volumes`).
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub lose_volumes: BTreeSet<MachineName>,
@@ -128,6 +131,7 @@ impl Approval {
     /// from the cluster.
     pub fn allows_on(&self, machine: &MachineName, risk: Risk) -> bool {
         let is_approved = self.approved.get(machine).is_some_and(|approved| *approved >= risk);
-        self.allows(risk) || is_approved || (risk == Risk::Removes && self.erase.contains_key(machine))
+        let is_named = self.remove.contains(machine) || self.erase.contains_key(machine);
+        self.allows(risk) || is_approved || (risk == Risk::Removes && is_named)
     }
 }

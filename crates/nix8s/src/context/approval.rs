@@ -109,13 +109,7 @@ impl ApprovalArgs {
             approval.nodes.get_or_insert_default().extend(resolve_machine_names(cluster, known, node)?);
         }
         for node in remove {
-            let name = resolve_machine_name(cluster, known, node)?;
-            // For a machine that stays, this would approve an interruption or another role.
-            if !cluster.machines.contains_key(&name)
-                || history.machines.get(&name).is_some_and(|it| it.delete)
-            {
-                approval.approved.insert(name, Risk::Removes);
-            }
+            approval.remove.insert(resolve_machine_name(cluster, known, node)?);
         }
         for node in lose_volumes {
             approval.lose_volumes.insert(resolve_machine_name(cluster, known, node)?);

@@ -6,11 +6,13 @@ use std::time::Duration;
 use std::time::Instant;
 
 use nix8s_core::model::Cluster;
+use nix8s_core::model::MachineName;
 use nix8s_core::model::approval::Approval;
 use nix8s_core::model::approval::Risk;
 use nix8s_core::model::approval::Task;
 use nix8s_core::planner::plan::ShownRisks;
 use nix8s_core::planner::saved_plan::SavedCluster;
+use nix8s_core::state::history::History;
 use nix8s_engine::converge;
 use nix8s_engine::converge::PATIENCE;
 use nix8s_engine::converge::Report;
@@ -76,7 +78,7 @@ pub fn converge_cluster(
     RunApproval { approval, asked, covered, shown, saved_plan }: RunApproval,
 ) -> Result<Report, CliError> {
     let began = Instant::now();
-    let offered = approval.offered.clone();
+    let (offered, remove) = (approval.offered.clone(), approval.remove.clone());
     let changed = changed::list_config_changes(cx, &cluster.name, state)?;
     let (destroys, task, is_saved) = (approval.destroy, approval.task, saved_plan.is_some());
     // A user who destroys a cluster is waiting, and should soon see which machines do not answer.
@@ -121,6 +123,9 @@ pub fn converge_cluster(
             .hint(format!("{fix} No further steps were started: run `nix8s {command}` again to resume."))
         })
     })?;
+    if report.ending == Ending::Converged && !remove.is_empty() {
+        warn_of_kept_members(cx, &remove, &before, &state_dir::read_history(state)?);
+    }
     // A finished task says nothing about the rest of the configuration, and has a closing line of its own.
     let is_task_done = task.is_some() && matches!(report.ending, Ending::Converged | Ending::InPart { .. });
     if !(destroys || is_task_done && cx.out.format == Format::Text) {
@@ -145,6 +150,18 @@ pub fn converge_cluster(
         cx.out.print_report(&alarms);
     }
     Ok(report)
+}
+
+/// `--remove` is easily mistaken for the request itself.
+fn warn_of_kept_members(cx: &Cx<'_>, named: &BTreeSet<MachineName>, before: &History, after: &History) {
+    for name in named {
+        let [was, is] = [before, after].map(|history| history.machines.get(name)?.joined.as_ref());
+        if is.is_some() && is == was {
+            cx.out.print_warning(&format!(
+                "{name} was not removed, because --remove only approves a pending removal. Run `nix8s node delete {name}` first."
+            ));
+        }
+    }
 }
 
 /// Converts the report of a run into an exit code or an error. A rollback has its own exit code, unless the run was interrupted or

@@ -107,7 +107,7 @@ fn explain_failed_drain(name: &MachineName, failure: PauseError) -> CliError {
             failure,
             format!(
                 "The node stays cordoned. To continue, run `nix8s node drain {name}`, with --timeout for \
-                 more time. To cancel, run `nix8s node undrain {name}`."
+                 more time. To cancel, run `nix8s node drain {name} --cancel`."
             ),
         ),
     };

@@ -130,14 +130,24 @@ fn read_history_with_requests(cx: &Cx<'_>, found: &RecordedMachine) -> Result<Hi
     Ok(history)
 }
 
-/// Fails unless a request is the only reason for which the machine would be removed.
-pub fn ensure_removal_is_requested(cx: &Cx<'_>, found: &RecordedMachine) -> Result<(), CliError> {
-    let machine = ensure_configured(found)?;
-    if read_history_with_requests(cx, found)?.machines.get(machine).is_some_and(|known| known.delete) {
-        return Ok(());
+/// Whether the configuration no longer has the machine. If the configuration cannot be read, the last observation decides.
+pub fn has_left_configuration(cx: &Cx<'_>, found: &RecordedMachine) -> bool {
+    match known_clusters::try_load_fleet(cx).and_then(|mut fleet| fleet.clusters.remove(&found.cluster.name))
+    {
+        Some(cluster) => !cluster.machines.contains_key(&found.machine),
+        None => found.overview.machines.get(&found.machine).is_none_or(|is| is.role.is_none()),
     }
-    let message = format!("there is no request to remove or replace {machine}, so nothing was cancelled");
-    Err(CliError::new(ErrorKind::NotKnownYet, message).hint("`nix8s plan` shows what is pending."))
+}
+
+/// Whether a request to remove or replace the machine is waiting for `apply`.
+pub fn is_removal_pending(cx: &Cx<'_>, found: &RecordedMachine) -> Result<bool, CliError> {
+    let (machine, state) = (&found.machine, &found.cluster.state);
+    // While the configuration has an error, the history lacks the requests that are only markers so far.
+    let is_marked = state
+        .exists(&layout::delete_marker_path(machine))
+        .map_err(|error| state_dir::explain_io_error(state, error))?;
+    let history = read_history_with_requests(cx, found)?;
+    Ok(history.machines.get(machine).map_or(is_marked, |known| !known.removed && (known.delete || is_marked)))
 }
 
 /// Fails unless this computer has a request to reinstall the machine. Such requests are not shared, so another computer may have one.

@@ -92,11 +92,10 @@ pub fn write_plan(
         clusters,
     };
     user_file::replace_file(path, plan.encode().as_bytes())?;
-    Ok(format_apply_command(path, &plan))
+    Ok(format_apply_command(path, &flags.format_flags()))
 }
 
-fn format_apply_command(path: &Path, plan: &SavedPlan) -> String {
-    let flags: String = plan.flags.iter().map(|flag| format!(" {flag}")).collect();
+fn format_apply_command(path: &Path, flags: &str) -> String {
     escape_controls(&format!("nix8s apply --plan {}{flags}", quote_for_shell(&path.to_string_lossy())))
 }
 
@@ -126,7 +125,8 @@ pub fn open_plan(
         (true, true) | (false, false) => {}
     }
     if plan.flags != flags.list_machine_flags() {
-        let hint = format!("Use the same flags as the saved plan: `{}`.", format_apply_command(path, &plan));
+        let saved: String = plan.flags.iter().map(|flag| format!(" {flag}")).collect();
+        let hint = format!("Use the same flags as the saved plan: `{}`.", format_apply_command(path, &saved));
         return Err(refuse("was saved with different values for --node and --erase".to_owned()).hint(hint));
     }
     if let Some(name) = named.iter().find(|name| plan.clusters.keys().all(|saved| saved.as_str() != *name)) {

@@ -402,3 +402,42 @@ fn a_script_approves_the_removal_of_one_machine() {
     let is_removed = |name: &str| status["clusters"][0]["machines"][name]["stage"] == "gone";
     assert_eq!(["prod-w1", "prod-w2"].map(is_removed), [false, true], "{status}");
 }
+
+fn read_exit_code(project: &Project, line: &str) -> i32 {
+    project.run(&line.split(' ').chain(["--simulate"]).collect::<Vec<_>>()).code
+}
+
+#[test]
+fn naming_a_removal_approves_nothing_else() {
+    let project = applied();
+    insta::assert_snapshot!(project.run(&["apply", "--simulate", "--yes", "--remove", "w1"]).stderr);
+
+    let other_role = SMALL.replace("w1: { node: metal, role: worker", "w1: { node: metal, role: none");
+    project.write("nix8s.yaml", other_role.as_bytes());
+    assert_eq!(read_exit_code(&project, "apply --yes --remove w1"), 4);
+
+    project.write("nix8s.yaml", format!("{SMALL}policy: {{ interrupt: false }}\n").as_bytes());
+    run_checked(&project, "node delete role:worker --simulate");
+    assert_eq!(read_exit_code(&project, "apply --yes --remove w1 --remove w2 --max-affected 1"), 4);
+    assert_eq!(read_exit_code(&project, "status --check"), 0);
+    assert_eq!(read_exit_code(&project, "apply --yes --remove w1 --remove w2"), 0);
+}
+
+#[test]
+fn cancelling_succeeds_exactly_if_it_keeps_a_machine() {
+    let project = applied();
+    run_checked(&project, "node delete w2 --simulate");
+    let (without_w2, _) = SMALL.split_once("      w2:").unwrap();
+    project.write("nix8s.yaml", without_w2.as_bytes());
+    assert_eq!(read_exit_code(&project, "node delete w2 --cancel"), 64);
+
+    project.write("nix8s.yaml", SMALL.as_bytes());
+    assert_eq!(read_exit_code(&project, "node delete role:worker --cancel"), 0);
+    assert_eq!(read_exit_code(&project, "node delete role:worker --cancel"), 1);
+
+    project.write("nix8s.yaml", b"clusters: [");
+    run_checked(&project, "node delete w1 --simulate");
+    run_checked(&project, "node delete w1 --cancel --simulate");
+    project.write("nix8s.yaml", SMALL.as_bytes());
+    assert_eq!(read_exit_code(&project, "plan --detailed-exitcode"), 0);
+}

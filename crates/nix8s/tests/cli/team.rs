@@ -63,3 +63,26 @@ fn a_computer_that_has_only_planned_can_reach_a_machine_that_leaves_the_configur
     project.write("nix8s.yaml", SMALL.replace("      w2:", "      # w2:").as_bytes());
     assert!(!run(&project, "plan", 0).contains("does not answer"));
 }
+
+/// Runs a command as another computer would: the machines change, and this computer's state does not.
+fn run_elsewhere(project: &Project, command: &str) {
+    let before = project.state("prod.sim");
+    run(project, command, 0);
+    change_computer(project);
+    for (path, content) in before.iter().filter(|(path, _)| !path.ends_with("world.jsonl")) {
+        std::fs::write(path, content).unwrap();
+    }
+}
+
+#[test]
+fn a_removal_that_another_computer_requested_is_cancelled_or_approved() {
+    for (command, stage) in [("node delete w1 --cancel", "ready"), ("apply --yes --remove w1", "gone")] {
+        let project = Project::new(SMALL);
+        run(&project, "apply --yes", 0);
+        run_elsewhere(&project, "node delete w1");
+        run(&project, command, 0);
+        run(&project, "apply --yes", 0);
+        let status = project.run(&["status", "--simulate", "-o", "json"]).json();
+        assert_eq!(status["clusters"][0]["machines"]["prod-w1"]["stage"], stage, "{command}");
+    }
+}

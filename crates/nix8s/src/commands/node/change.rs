@@ -13,9 +13,12 @@ use crate::context::known_clusters::RecordedMachine;
 use crate::context::selection;
 use crate::context::state_dir;
 use crate::error::CliError;
+use crate::error::ErrorKind;
 use crate::error::Exit;
 use crate::operations::requests::ensure_configured;
-use crate::operations::requests::ensure_removal_is_requested;
+use crate::operations::requests::ensure_not_removed;
+use crate::operations::requests::has_left_configuration;
+use crate::operations::requests::is_removal_pending;
 use crate::operations::requests::print_request;
 use crate::operations::requests::warn_if_only_control_plane;
 use crate::operations::requests::was_removed;
@@ -77,7 +80,7 @@ pub struct ReplaceArgs {
 pub fn replace(cx: &Cx<'_>, args: &ReplaceArgs) -> Result<Exit, CliError> {
     let ReplaceArgs { node, cancel } = args;
     if *cancel {
-        return cancel_request(cx, node);
+        return cancel_requests(cx, node);
     }
     let found = catch_up::find_machine(cx, node)?;
     ensure_configured(&found)?;
@@ -96,7 +99,7 @@ pub fn replace(cx: &Cx<'_>, args: &ReplaceArgs) -> Result<Exit, CliError> {
 pub fn delete(cx: &Cx<'_>, args: &DeleteArgs) -> Result<Exit, CliError> {
     let DeleteArgs { node, lost, cancel } = args;
     if *cancel {
-        return selection::repeat_for_machines(cx, node, |node| cancel_request(cx, node));
+        return cancel_requests(cx, node);
     }
     if *lost {
         // Only the user can know that a machine is gone, so a selector must match exactly one machine.
@@ -141,9 +144,34 @@ pub fn undelete(cx: &Cx<'_>, args: &UndeleteArgs) -> Result<Exit, CliError> {
     selection::repeat_for_machines(cx, node, |node| withdraw_removal(cx, node))
 }
 
-fn cancel_request(cx: &Cx<'_>, node: &str) -> Result<Exit, CliError> {
-    ensure_removal_is_requested(cx, &catch_up::find_machine(cx, node)?)?;
-    withdraw_removal(cx, node)
+/// Cancels the pending removals of the selected machines, and fails if there is none.
+fn cancel_requests(cx: &Cx<'_>, argument: &str) -> Result<Exit, CliError> {
+    let names = selection::expand_selector(cx, None, argument)?;
+    let mut has_cancelled = false;
+    for name in &names {
+        let found = catch_up::find_machine(cx, name)?;
+        if has_left_configuration(cx, &found) {
+            return Err(CliError::new(ErrorKind::Usage, describe_unconfigured(&found))
+                .hint("To keep the machine, add it to the configuration again, and repeat this command."));
+        }
+        // The request may have been made on another computer.
+        catch_up::import_requests(cx, &found.cluster.name)?;
+        if is_removal_pending(cx, &found)? {
+            withdraw_removal(cx, name)?;
+            has_cancelled = true;
+        } else if names.len() == 1 {
+            ensure_not_removed(&found)?;
+        }
+    }
+    has_cancelled.then_some(Exit::Done).ok_or_else(|| {
+        let message =
+            format!("there is no request to remove or replace {argument}, so nothing was cancelled");
+        CliError::new(ErrorKind::NotKnownYet, message).hint("`nix8s plan` shows what is pending.")
+    })
+}
+
+fn describe_unconfigured(found: &RecordedMachine) -> String {
+    format!("{} is no longer in the configuration, so it does not stay in the cluster", found.machine)
 }
 
 fn withdraw_removal(cx: &Cx<'_>, node: &str) -> Result<Exit, CliError> {
@@ -155,6 +183,9 @@ fn withdraw_removal(cx: &Cx<'_>, node: &str) -> Result<Exit, CliError> {
         "kept",
         "is no longer marked for removal. If the machine was already removed and is still configured, the next apply adds it again",
     );
+    if has_left_configuration(cx, &found) {
+        cx.out.print_warning(&describe_unconfigured(&found));
+    }
     Ok(Exit::Done)
 }
 
