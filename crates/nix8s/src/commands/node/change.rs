@@ -165,8 +165,8 @@ fn cancel_requests(cx: &Cx<'_>, argument: &str) -> Result<Exit, CliError> {
     }
     has_cancelled.then_some(Exit::Done).ok_or_else(|| {
         let message =
-            format!("there is no request to remove or replace {argument}, so nothing was cancelled");
-        CliError::new(ErrorKind::NotKnownYet, message).hint("`nix8s plan` shows what is pending.")
+            format!("this computer knows of no request to remove or replace {argument}, so nothing was cancelled");
+        CliError::new(ErrorKind::NotKnownYet, message).hint("`nix8s plan` shows what is pending. The requests of other computers are visible only while a control plane answers.")
     })
 }
 
