@@ -47,6 +47,9 @@ use crate::wanted::format_unversioned_name;
 use crate::world::API_REQUEST_TIMEOUT;
 use crate::world::World;
 
+/// How often an outdated comparison is repeated. The last result counts, because applying an unchanged object does no harm.
+const REREADS_MAX: usize = 4;
+
 /// Compares one set with the cluster and with the set's inventory.
 pub struct Comparison<'w> {
     pub world: &'w World,
@@ -61,6 +64,8 @@ pub struct Comparison<'w> {
 enum ComparisonResult {
     Same,
     Differs(ObjectChange),
+    /// Another program wrote to the object between the read and the dry run, so the change may include that program's fields.
+    Outdated(ObjectChange),
     Refused(String),
     Lacks(String),
     /// The object's namespace does not exist yet.
@@ -123,7 +128,7 @@ impl Comparison<'_> {
         for (wanted, found) in others.iter().zip(found) {
             match found {
                 ComparisonResult::Same => {}
-                ComparisonResult::Differs(mut change) => {
+                ComparisonResult::Differs(mut change) | ComparisonResult::Outdated(mut change) => {
                     let applied = self.applied.get(&wanted.id.key());
                     if wanted.was_encrypted || applied.is_some_and(|applied| applied.has_secrets) {
                         hide_values(&mut change.fields);
@@ -195,11 +200,26 @@ impl Comparison<'_> {
     async fn compare_object(
         &self,
         wanted: &WantedObject,
-        live: &LiveObjects<'_>,
+        cache: &LiveObjects<'_>,
+    ) -> Result<ComparisonResult, KubeError> {
+        let mut result = self.compare_with_live(wanted, cache.get(self.world, &wanted.id).await).await?;
+        for _ in 0..REREADS_MAX {
+            let ComparisonResult::Outdated(_) = result else { break };
+            let read = self.world.ports.kube.objects().get(&wanted.id);
+            let live = self.world.call_api(API_REQUEST_TIMEOUT, read).await;
+            result = self.compare_with_live(wanted, live).await?;
+        }
+        Ok(result)
+    }
+
+    async fn compare_with_live(
+        &self,
+        wanted: &WantedObject,
+        live: Result<Option<Value>, KubeError>,
     ) -> Result<ComparisonResult, KubeError> {
         let id = &wanted.id;
         let objects = self.world.ports.kube.objects();
-        let live = match live.get(self.world, id).await {
+        let live = match live {
             // The set itself defines this kind.
             Err(KubeError::NotFound { .. }) => return Ok(plan_creation(id)),
             // An aggregated API server serves this kind, and is unavailable now.
@@ -227,7 +247,13 @@ impl Comparison<'_> {
                 if does == ObjectAction::Keep && is_noted {
                     return Ok(ComparisonResult::Same);
                 }
-                Ok(ComparisonResult::Differs(ObjectChange { object: id.clone(), does, fields }))
+                let change = ObjectChange { object: id.clone(), does, fields };
+                // A dry run returns the version of the stored object that it was based on.
+                let was_written = live["metadata"]["resourceVersion"] != after["metadata"]["resourceVersion"];
+                if was_written && does == ObjectAction::Change {
+                    return Ok(ComparisonResult::Outdated(change));
+                }
+                Ok(ComparisonResult::Differs(change))
             }
             (Err(KubeError::NotFound { .. }), _) => Ok(ComparisonResult::NoNamespace),
             (Err(KubeError::Refused { message } | KubeError::Forbidden { message }), live) => {

@@ -365,3 +365,27 @@ fn unchanged_objects_are_read_together() {
     // Controllers read some ConfigMaps, too.
     assert!(read_since - read < 20, "{} requests for 300 objects", read_since - read);
 }
+
+/// Controllers write to objects at any time, even between the read of an object and its dry run.
+#[test]
+fn concurrent_writes_of_controllers_are_not_planned() {
+    let Some(lab) = Lab::start_or_skip(&[]) else { return };
+    let Some(at) = Cluster::start_or_skip(&lab) else { return };
+    let names: Vec<_> = (0..60).map(|number| format!("map-{number}")).collect();
+    let paint = |colour: &str| at.round("", &Vec::from_iter(names.iter().map(|name| map(name, colour))));
+    paint("blue");
+    std::thread::scope(|scope| {
+        let controller = scope.spawn(|| {
+            for name in &names {
+                let path = format!("/api/v1/namespaces/default/configmaps/{name}?fieldManager=controller");
+                let patch = r#"{ "metadata": { "annotations": { "seen": "yes" } } }"#;
+                at.server.send_request("PATCH", &path, patch).unwrap();
+            }
+        });
+        for colour in ["red", "blue"].iter().cycle().take_while(|_| !controller.is_finished()) {
+            let lines = paint(colour).concat();
+            let fields = ["data.colour", "metadata.annotations"].map(|path| lines.matches(path).count());
+            assert_eq!(fields, [names.len(), 0], "{lines}");
+        }
+    });
+}
