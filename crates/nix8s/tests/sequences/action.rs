@@ -30,6 +30,8 @@ pub const ACTIONS: &[(u64, Action)] = &[
     (1, "edit window; run"),
     (2, "node delete NODE"),
     (2, "node delete NODE; apply --yes"),
+    (1, "node delete NODE; apply --yes --remove NODE"),
+    (1, "node delete NODE --cancel"),
     (1, "simulate power-off NODE; node delete --lost NODE"),
     (1, "node undelete NODE"),
     (2, "simulate replace NODE; node replace NODE"),

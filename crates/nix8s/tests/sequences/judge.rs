@@ -91,6 +91,10 @@ impl Intent {
                     "false success: nothing was cancelled",
                 )?;
             }
+            ["node", "delete", member, "--cancel"] if has_succeeded => {
+                self.deleted.remove(&name_machine(member));
+                self.removed.remove(&name_machine(member));
+            }
             ["node", "delete", .., member] if has_succeeded => _ = self.deleted.insert(name_machine(member)),
             ["node", "undelete" | "replace", _] | ["reset", ..] => {
                 (self.deleted, self.removed) = Default::default();
@@ -98,7 +102,7 @@ impl Intent {
             ["destroy", ..] => (self.deleted, self.removed, self.deployed) = Default::default(),
             ["rollback", "--yes"] => self.is_held |= has_succeeded,
             ["rollback", .., "--release"] => self.is_held = false,
-            ["apply", "--yes"] if has_succeeded => {
+            ["apply", "--yes"] | ["apply", "--yes", "--remove", _] if has_succeeded => {
                 let is_removed = |name: &&MachineName| {
                     change.config.members.contains(&name.as_str()[2..]) && !change.after.is_member(name)
                 };
