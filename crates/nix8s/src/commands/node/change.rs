@@ -1,5 +1,7 @@
 //! `nix8s node delete`, `undelete` and `replace`: select the machines that the next `apply` removes.
 
+use std::collections::BTreeSet;
+
 use clap_complete::engine::ArgValueCandidates;
 use nix8s_engine::port::Store;
 use nix8s_engine::state::marker;
@@ -147,7 +149,7 @@ pub fn undelete(cx: &Cx<'_>, args: &UndeleteArgs) -> Result<Exit, CliError> {
 /// Cancels the pending removals of the selected machines, and fails if there is none.
 fn cancel_requests(cx: &Cx<'_>, argument: &str) -> Result<Exit, CliError> {
     let names = selection::expand_selector(cx, None, argument)?;
-    let mut has_cancelled = false;
+    let (mut has_cancelled, mut imported) = (false, BTreeSet::new());
     for name in &names {
         let found = catch_up::find_machine(cx, name)?;
         if has_left_configuration(cx, &found) {
@@ -155,7 +157,9 @@ fn cancel_requests(cx: &Cx<'_>, argument: &str) -> Result<Exit, CliError> {
                 .hint("To keep the machine, add it to the configuration again, and repeat this command."));
         }
         // The request may have been made on another computer.
-        catch_up::import_requests(cx, &found.cluster.name)?;
+        if imported.insert(found.cluster.name.clone()) {
+            catch_up::import_requests(cx, &found.cluster.name)?;
+        }
         if is_removal_pending(cx, &found)? {
             withdraw_removal(cx, name)?;
             has_cancelled = true;
