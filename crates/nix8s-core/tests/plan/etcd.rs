@@ -390,8 +390,10 @@ fn members_are_defragmented_one_at_a_time_if_it_saves_enough_space() {
 fn the_space_that_a_crashed_etcd_has_freed_does_not_hide_a_full_disk() {
     let mut world = ready(K3s, &FOUR);
     let space = DiskSpace { path: "/var/lib".to_owned(), free: 64_000_000, size: 1 << 35 };
-    world.probe("cp2").space = vec![space];
-    assert!(world.plan().waits.is_empty());
+    world.probe("cp2").space = vec![space.clone()];
+    world.probe("w1").space = vec![space];
+    let causes = Vec::from_iter(world.plan().waits.iter().map(|wait| wait.cause));
+    assert_eq!(causes, [nix8s_core::state::effect::Cause::DiskFull], "the member has started again");
     world.probe("cp2").etcd = None;
     assert_eq!(world.plan().waits[0].cause, nix8s_core::state::effect::Cause::DiskFull);
 }

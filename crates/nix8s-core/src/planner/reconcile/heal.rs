@@ -71,14 +71,14 @@ pub fn find_busy_control_plane<'c>(
 /// A disk with less free space counts as full: the next writes of etcd or the kubelet would fill it.
 const FREE_SPACE_MIN_BYTES: u64 = 8 << 20;
 
-/// The free space that a stopped etcd needs to start. etcd reserves its log in files of 64 MB, and frees the next file when it exits.
+/// The free space that etcd needs. etcd reserves its log in files of 64 MB, and frees the next file when it exits. With that space,
+/// a crashed member may start and answer again, but cannot reserve another file.
 const FREE_SPACE_FOR_ETCD_BYTES: u64 = 128 << 20;
 
 /// Why Kubernetes cannot work on a machine, if the disk with its data is full.
 pub fn check_disk_space(view: &MachineView<'_>) -> Option<Reason> {
     let probe = view.probe?;
-    let is_etcd_down = probe.datastore && probe.etcd.is_none();
-    let needed = if is_etcd_down { FREE_SPACE_FOR_ETCD_BYTES } else { FREE_SPACE_MIN_BYTES };
+    let needed = if probe.datastore { FREE_SPACE_FOR_ETCD_BYTES } else { FREE_SPACE_MIN_BYTES };
     let is_full = |space: &&DiskSpace| space.is_for_kubernetes() && space.free < needed;
     let path = probe.space.iter().find(is_full)?.path.clone();
     Some(Reason::DiskIsFull { name: view.name.clone(), path })
