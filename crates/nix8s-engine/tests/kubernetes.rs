@@ -460,6 +460,7 @@ fn workloads_have_their_pods_volumes_and_closed_budgets_and_the_cluster_keeps_th
     let definition = json!({ "metadata": { "name": "bases.db.example.com" }, "spec": spec });
     send("POST", "/apis/apiextensions.k8s.io/v1/customresourcedefinitions", definition);
     at.server.wait_until("/apis", r#"any(.groups[]; .name == "db.example.com")"#);
+    at.server.wait_until("/apis/db.example.com/v1", r#"any(.resources[]; .name == "bases")"#);
     let object =
         json!({ "apiVersion": "db.example.com/v1", "kind": "Base", "metadata": { "name": "empty" } });
     send("POST", "/apis/db.example.com/v1/namespaces/default/bases", object);
