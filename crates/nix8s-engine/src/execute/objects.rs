@@ -40,6 +40,7 @@ use super::failure::transient;
 use crate::objects::LiveObjects;
 use crate::objects::REQUESTS_AT_ONCE;
 use crate::objects::read_inventory;
+use crate::objects::read_object;
 use crate::objects::should_take_over;
 use crate::objects::store_inventory;
 use crate::port::ApplyOptions;
@@ -55,6 +56,9 @@ use ready::Unready;
 
 /// How long to wait until a new resource kind is served, or until a deleted object is gone.
 const OBJECT_WAIT_TIMEOUT: Duration = Duration::from_secs(60);
+
+/// How often an object is read and applied again because another program has written to it.
+const CONFLICTS_MAX: usize = 8;
 
 /// The planned changes of a set.
 #[derive(Clone, Copy)]
@@ -352,7 +356,6 @@ impl SetApplier<'_> {
         live: &LiveObjects<'_>,
     ) -> Result<(ObjectId, Digests), Failure> {
         let (world, id) = (self.world, &wanted.id);
-        let objects = world.ports.kube.objects();
         let doing = |error: KubeError| {
             let failure = from_kube(&format!("applying {id}"), &error);
             Failure { message: wanted.redact_message(&failure.message), ..failure }
@@ -367,22 +370,60 @@ impl SetApplier<'_> {
             delete_for_replacement(world, id, &there).await?;
         }
 
-        let takes_over = live.as_ref().map(|live| should_take_over(self.wanted, self.settings, id, live));
-        let takes_over = takes_over.unwrap_or(Ok(self.settings.force_conflicts)).map_err(transient)?;
-        let how = ApplyOptions { is_dry_run: false, takes_over, manager: self.set.choose_manager(wanted) };
-        if let Some(live) = &live
-            && let Some(owners) =
-                if wanted.is_in_release { transfer_to_helm(live) } else { transfer_to_nix8s(live) }
-        {
-            world
-                .call_api(API_REQUEST_TIMEOUT, objects.set_owners(id, live, &owners))
-                .await
-                .map_err(doing)?;
+        let mut conflicts = 0;
+        loop {
+            let takes_over = live.as_ref().map(|live| should_take_over(self.wanted, self.settings, id, live));
+            let takes_over = takes_over.unwrap_or(Ok(self.settings.force_conflicts)).map_err(transient)?;
+            let how =
+                ApplyOptions { is_dry_run: false, takes_over, manager: self.set.choose_manager(wanted) };
+            let refusal = match apply_over_live(world, wanted, live.as_ref(), how).await {
+                Ok(after) => {
+                    return Ok((
+                        id.clone(),
+                        (wanted.digest.clone(), digest_owned_fields(&after).unwrap_or_default()),
+                    ));
+                }
+                Err(refusal @ KubeError::Refused { .. }) if live.is_some() && conflicts < CONFLICTS_MAX => {
+                    refusal
+                }
+                Err(error) => return Err(doing(error)),
+            };
+            match read_object(world, id).await {
+                Ok(now) if now.as_ref().and_then(find_version) != live.as_ref().and_then(find_version) => {
+                    live = now;
+                }
+                _ => return Err(doing(refusal)),
+            }
+            conflicts += 1;
         }
-        let object = wanted.merge_with_live(live.as_ref());
-        let after = world.call_api(API_REQUEST_TIMEOUT, objects.apply(&object, how)).await.map_err(doing)?;
-        Ok((id.clone(), (wanted.digest.clone(), digest_owned_fields(&after).unwrap_or_default())))
     }
+}
+
+fn find_version(live: &Value) -> Option<&Value> {
+    live.pointer("/metadata/resourceVersion")
+}
+
+/// Applies an object. The API server refuses the request if it repeats values of `live`, and the object has changed since.
+async fn apply_over_live(
+    world: &World,
+    wanted: &WantedObject,
+    live: Option<&Value>,
+    how: ApplyOptions,
+) -> Result<Value, KubeError> {
+    let objects = world.ports.kube.objects();
+    if let Some(live) = live
+        && let Some(owners) =
+            if wanted.is_in_release { transfer_to_helm(live) } else { transfer_to_nix8s(live) }
+    {
+        world.call_api(API_REQUEST_TIMEOUT, objects.set_owners(&wanted.id, live, &owners)).await?;
+    }
+    let mut object = wanted.merge_with_live(live);
+    if let Some(version) = live.and_then(find_version)
+        && (!wanted.ignored.is_empty() || object != wanted.merge_with_live(None))
+    {
+        object["metadata"]["resourceVersion"] = version.clone();
+    }
+    world.call_api(API_REQUEST_TIMEOUT, objects.apply(&object, how)).await
 }
 
 /// The time limit of a hook whose chart is applied without waiting.

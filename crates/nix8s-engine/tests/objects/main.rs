@@ -282,7 +282,7 @@ fn an_upgrade_that_does_not_become_ready_is_rolled_back() {
     let version = |path: &str| at.get(path)["metadata"]["resourceVersion"].clone();
     let unchanged = version("/api/v1/namespaces/shop");
 
-    // There is no controller that would make pods.
+    // There is no kubelet that would start the pods.
     let broken = [shop(), map("a", "red"), map("new", "red"), deployment("web:2", "web")];
     let lines = at.round(", namespace: shop, wait: true, timeout: 2s", &broken);
     let failure = lines.last().unwrap();
@@ -366,26 +366,35 @@ fn unchanged_objects_are_read_together() {
     assert!(read_since - read < 20, "{} requests for 300 objects", read_since - read);
 }
 
-/// Controllers write to objects at any time, even between the read of an object and its dry run.
+/// Controllers write to objects at any time, even between the read of an object and its dry run or apply.
 #[test]
-fn concurrent_writes_of_controllers_are_not_planned() {
+fn concurrent_writes_of_controllers_are_neither_planned_nor_reverted() {
     let Some(lab) = Lab::start_or_skip(&[]) else { return };
     let Some(at) = Cluster::start_or_skip(&lab) else { return };
     let names: Vec<_> = (0..60).map(|number| format!("map-{number}")).collect();
-    let paint = |colour: &str| at.round("", &Vec::from_iter(names.iter().map(|name| map(name, colour))));
+    let paint = |colour: &str| {
+        let data = json!({ "data": { "colour": colour, "leader": "none" } });
+        let maps = names.iter().map(|name| object("v1", "ConfigMap", name, data.clone()));
+        at.round(", ignoreFields: [{ kind: ConfigMap, paths: [data.leader] }]", &Vec::from_iter(maps))
+    };
+    let locate = |name: &str| format!("/api/v1/namespaces/default/configmaps/{name}");
     paint("blue");
     std::thread::scope(|scope| {
         let controller = scope.spawn(|| {
             for name in &names {
-                let path = format!("/api/v1/namespaces/default/configmaps/{name}?fieldManager=controller");
-                let patch = r#"{ "metadata": { "annotations": { "seen": "yes" } } }"#;
+                let path = format!("{}?fieldManager=controller", locate(name));
+                let patch =
+                    r#"{ "metadata": { "annotations": { "seen": "yes" } }, "data": { "leader": "a" } }"#;
                 at.server.send_request("PATCH", &path, patch).unwrap();
             }
         });
         for colour in ["red", "blue"].iter().cycle().take_while(|_| !controller.is_finished()) {
             let lines = paint(colour).concat();
-            let fields = ["data.colour", "metadata.annotations"].map(|path| lines.matches(path).count());
-            assert_eq!(fields, [names.len(), 0], "{lines}");
+            let fields = ["data.colour", "metadata.annotations", "data.leader", "failed:"]
+                .map(|path| lines.matches(path).count());
+            assert_eq!(fields, [names.len(), 0, 0, 0], "{lines}");
         }
     });
+    let reverted = names.iter().filter(|name| at.get(&locate(name))["data"]["leader"] != "a");
+    assert_eq!(Vec::from_iter(reverted), [""; 0]);
 }
