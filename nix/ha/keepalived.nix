@@ -70,6 +70,8 @@ in
             auth_pass ''${NIX8S_VIP_PASSWORD}
           }
         ''
+        # After a split, clients may still send to a machine that has given the address up, without the holder ever hearing of it.
+        + "garp_master_refresh 10\n"
         + "include ${config.nix8s.membership.files."keepalived.conf".path}";
     };
   };

@@ -149,6 +149,29 @@ fn the_address_follows_a_working_api_and_does_not_move_back() {
 }
 
 #[test]
+fn clients_find_the_remaining_holder_after_a_split() {
+    let mode = VipMode::Keepalived;
+    let Some(lab) = start(mode, &["cp1", "cp2"]) else { return };
+    let [cp1, cp2] = ["cp1", "cp2"].map(|name| lab.host(name));
+    write_membership(&lab, &["cp1", "cp2"]);
+    start_api(cp1);
+    wait_for_answer(&lab, mode, "cp1");
+    start_api(cp2);
+    wait_for_advertisements(cp2, cp1);
+    // The client keeps its ARP entries for hours, as routers do.
+    done(&lab, "ip ntable change name arp_cache dev eth0 base_reachable 14400000");
+    for host in [cp1, cp2] {
+        host.sh("nft 'table ip split { chain input { type filter hook input priority 0; ip protocol 112 drop; }; }'");
+    }
+    wait_for_answer(&lab, mode, "cp2");
+
+    // cp2 gives way before cp1 has heard of it.
+    cp2.sh("nft flush ruleset");
+    wait_until(cp2, &format!("[ -z \"$(ip address show to {VIP})\" ]"));
+    wait_for_answer(&lab, mode, "cp1");
+}
+
+#[test]
 fn haproxy_passes_connections_to_the_api_servers_that_work() {
     let mode = VipMode::Haproxy;
     let Some(lab) = start(mode, &["cp1", "cp2"]) else { return };
