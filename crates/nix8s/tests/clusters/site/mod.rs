@@ -155,8 +155,10 @@ fn add_single_sign_on(lab: &Lab) {
         &json!({ "issuer": "https://10.80.0.2", "clientId": "kube", "ca": read_authority(lab) }).to_string(),
     );
     set(lab, "audit", "{ level: Request }");
+    let read_worker_system = || lab.host("w1").sh("readlink /run/current-system");
+    let before = read_worker_system();
     let output = apply(lab);
-    assert!(!output.contains("prod-w1"), "a worker has no API server: {output}");
+    assert_eq!(read_worker_system(), before, "a worker has no API server: {output}");
     let user = eventually(lab, ask);
     assert!(user.contains("oidc:ann@example.com") && user.contains("oidc:dev"), "{user}");
 
