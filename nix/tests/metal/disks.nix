@@ -463,6 +463,7 @@ each "a profile lays out a disk that starts by BIOS and by UEFI" (
       files = builtins.filter (
         name:
         !(builtins.elem name [
+          "add.sh"
           "boot-order.sh"
           "default.nix"
           "enrol.sh"
