@@ -1,6 +1,7 @@
 //! The plan decides whether a switch reboots its machine, and drains the node first.
 
 use nix8s_core::model::Distribution::K3s;
+use nix8s_core::planner::plan::ReasonKind;
 use nix8s_core::state::effect::Effect;
 use nix8s_core::state::effect::EffectKind;
 use nix8s_core::state::effect::FailureClass;
@@ -45,4 +46,15 @@ fn a_switch_that_the_machine_refuses_is_planned_again_with_a_drain() {
     happens(&mut world, What::Started { effect: effect.clone() });
     happens(&mut world, What::Failed { effect, failure });
     assert_drain_and_reboot(&world);
+}
+
+#[test]
+fn a_ready_node_without_a_kubelet_is_awaited_and_counts_as_unavailable() {
+    let mut world = change_a_setting();
+    world.probe("w1").needs_reboot = true;
+    world.probe("w2").kubelet = false;
+    assert!(world.has_wait(ReasonKind::KubeletIsNotRunning), "{}", world.planned());
+    assert!(world.has_wait(ReasonKind::OthersAreDown) && !world.has_step("drain:w1"), "{}", world.planned());
+    world.probe("w1").kubelet = false;
+    assert!(!world.has_step("drain:w1"), "its pods still serve: {}", world.planned());
 }

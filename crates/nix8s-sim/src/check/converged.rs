@@ -131,7 +131,9 @@ fn describe_false_wait(
             world.hosts.values().any(|host| host.installed.as_ref().is_some_and(|it| it.procedure.is_some()))
         }
         Cause::Unknown => !world.is_api_reachable() || host.is_some_and(|m| !m.is_reachable(world.now)),
-        Cause::NotReady => !world.is_api_reachable() || node.is_none_or(|n| !n.ready),
+        Cause::NotReady => {
+            !world.is_api_reachable() || node.is_none_or(|n| !n.ready) || host.is_some_and(|m| !m.kube.active)
+        }
         Cause::BackOff | Cause::Pause | Cause::Window => has_bare_pod(world, wait.machine.as_ref()),
         Cause::Unavailable if has_stale_copy(world) => true,
         Cause::Earlier | Cause::Unavailable | Cause::Quorum => others_block,

@@ -8,6 +8,7 @@ use nix8s_lab::Lab;
 use serde_json::Value;
 use serde_json::json;
 
+use crate::background::Apply;
 use crate::real::Server;
 use crate::real::apply;
 use crate::real::eventually;
@@ -90,6 +91,16 @@ fn break_worker(lab: &Lab, kubernetes_units: &[(&str, &str)]) {
         nix8s(lab, &["status", "--check"], 1);
         repair_as_advised(lab, &format!("{kind} prod-w1"), "systemctl start");
     }
+
+    // The Node stays Ready for a while.
+    let (kubelet, _) = kubernetes_units[0];
+    w1.sh(&format!("systemctl stop {kubelet}"));
+    let mut running = Apply::begin(lab);
+    running.wait_until("a wait for the node", |output| {
+        output.contains("is still Ready") || output.contains("time to recover")
+    });
+    w1.sh(&format!("systemctl start {kubelet}"));
+    running.succeeds();
 
     w1.sh("fallocate --length $(df --block-size=1 --output=size,avail / | awk 'END { printf \"%.0f\", $2 - $1 * 0.07 }') /var/huge");
     let advice = wait_for_problems(lab, &["disk-full prod-w1"]);

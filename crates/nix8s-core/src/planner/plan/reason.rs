@@ -407,6 +407,8 @@ add_upkeep_reasons! {
         "the script {script} ({when}) failed for {name}: {message}. Change the script, or fix the cause and run {}" => Retry { machine: name };
     [GivenUp] ScriptOfClusterFailed { script: String, when: String, message: String, retry: String }
         "the script {script} ({when}) failed: {message}. Change the script, or fix the cause and run {}" => Retry { machine: retry };
+    [NotReady] KubeletIsNotRunning { name: MachineName }
+        "the kubelet of {name} is not running, although its node is still Ready: see `nix8s logs {name}`";
     [NotReady] RestartsDidNotHelp { name: MachineName, why: Purpose }
         "restarting {name} several times did not help ({why}): see `nix8s logs {name}`";
     [DiskFull] DiskIsFull { name: MachineName, path: String }

@@ -223,6 +223,7 @@ fn assume_effect(cluster: &Cluster, seen: &mut Observed, effect: &Effect, now: T
         }
         Effect::Restart { machine, renew, .. } => {
             change_node(seen, machine, |node| node.ready = true);
+            change_probe(seen, machine, |probe| probe.kubelet = true);
             if *renew {
                 change_probe(seen, machine, |probe| {
                     (probe.certificates_end, probe.kubelet_end) = (None, None);

@@ -349,6 +349,9 @@ fn plan_healing(cx: &PlanContext<'_>, view: &MachineView<'_>, out: &mut PlanBuil
     {
         return out.add_wait(Some(view.name), reason);
     }
+    if view.is_ready_without_kubelet() && cx.is_selected(view.name) {
+        return out.add_wait(Some(view.name), Reason::KubeletIsNotRunning { name: view.name.clone() });
+    }
     let is_mended =
         matches!(cx.disruptions.granted.get(view.name), Some(Disruption::Components | Disruption::Reboot));
     if view.situation != Situation::NotReady || is_mended || !cx.is_selected(view.name) {

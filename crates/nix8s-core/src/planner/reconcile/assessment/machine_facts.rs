@@ -253,9 +253,14 @@ impl<'a> MachineFacts<'a> {
         self.node.is_seen_as(ObservedNode::is_paused)
     }
 
-    /// Whether the machine cannot run pods now, because its Node is not Ready or is cordoned.
+    /// Whether the machine cannot run pods now, because its Node is not Ready or is cordoned, or its kubelet has stopped.
     pub fn is_down(&self) -> bool {
-        self.node.is_seen_as(|n| !n.ready || n.cordon != Cordon::None)
+        self.node.is_seen_as(|n| !n.ready || n.cordon != Cordon::None) || self.is_ready_without_kubelet()
+    }
+
+    /// Whether the Node's status is stale. Kubernetes takes most of a minute to notice that a kubelet has stopped.
+    pub fn is_ready_without_kubelet(&self) -> bool {
+        self.node.is_seen_as(|node| node.ready) && self.probe.is_some_and(|probe| !probe.kubelet)
     }
 
     /// The machine's operating system, for display.

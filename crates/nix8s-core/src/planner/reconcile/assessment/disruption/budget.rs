@@ -16,6 +16,7 @@ use crate::model::approval::Risk;
 use crate::planner::plan::Reason;
 use crate::planner::plan::TruncatedNames;
 use crate::planner::plan::rule::Rule;
+use crate::state::observed::Cordon;
 use crate::state::observed::EtcdMember;
 use crate::state::observed::compute_quorum;
 use crate::state::observed::is_healthy_voter;
@@ -81,8 +82,12 @@ impl Budget {
     fn check_worker_slot(&self, c: &Candidate<'_, '_>) -> Option<Reason> {
         let max = self.workers_max;
         let (name, down) = (c.view.name, self.workers_down.len());
-        let adds = !c.kind.keeps_pods_running() && !self.workers_down.contains(name);
-        let is_free = self.workers_taken < max && (!adds || (down as u32) < max);
+        let is_counted = self.workers_down.contains(name);
+        // Pods keep serving without their kubelet, so draining such a worker needs a slot too.
+        let still_serves =
+            c.view.is_ready_without_kubelet() && c.view.node.is_seen_as(|node| node.cordon == Cordon::None);
+        let adds = !c.kind.keeps_pods_running() && (!is_counted || still_serves);
+        let is_free = self.workers_taken < max && (!adds || (down as u32) - u32::from(is_counted) < max);
         Rule::MaxUnavailable.forbids(!is_free).then(|| {
             let named = List::new(self.workers_down.iter().filter(|n| *n != name).take(NAMED_MAX));
             let others = TruncatedNames { named, more: down.saturating_sub(NAMED_MAX) };
