@@ -19,7 +19,8 @@ fn run_lab_test(scratch: &Scratch, file: &str, name: &str) -> Option<Result<Stri
     let skipped = text.as_ref().ok().and_then(|text| text.lines().find(|line| line.contains("SKIPPED")));
     if let Some(reason) = skipped {
         println!("{reason} ({name})");
-        return None;
+        // A test that only lacks its peer still has figures of its own.
+        return text.ok().filter(|text| text.contains('\t')).map(Ok);
     }
     Some(text)
 }

@@ -150,8 +150,7 @@ fn status_of_fifty_machines_is_compared_with_parallel_ssh() {
     }
     let names: Vec<String> = (1..=50).map(|number| format!("w{number:02}")).collect();
     let Some(lab) = install(&names.iter().map(String::as_str).collect::<Vec<_>>()) else { return };
-    let binary = std::env::var_os("NIX8S_BINARY").unwrap_or_else(|| crate::place::NIX8S.into());
-    std::fs::copy(binary, lab.home().join("measured")).unwrap();
+    let binary = crate::place::choose_binary(&lab);
     let measure = |mut command: Command| {
         let began = Instant::now();
         let output = command.output().unwrap();
@@ -160,7 +159,8 @@ fn status_of_fifty_machines_is_compared_with_parallel_ssh() {
     };
     // Each run gets a new directory for its sockets, so that it opens new connections, as parallel-ssh does.
     let status = |flags: &str| {
-        let script = format!("XDG_RUNTIME_DIR=$(mktemp -d) ~/measured --config flake status {flags}");
+        let script =
+            format!("XDG_RUNTIME_DIR=$(mktemp -d) {} --config flake status {flags}", binary.display());
         measure(lab.operator(Command::new("bash").args(["-c", &script])))
     };
     // The operator's root has no Python, so parallel-ssh only joins the operator's network.
