@@ -133,6 +133,25 @@ impl WantedObject {
             redact(message).into_owned()
         }
     }
+
+    /// Treats the keys of a deployed Secret as generated if the chart renders them empty. An upgrade has copied a controller's values
+    /// into the manifest, and the controller may have rotated them since.
+    pub fn mark_filled_placeholders(&mut self, rendered: &[Value]) {
+        let is_empty = |value: &Value| value.is_null() || *value == "";
+        let is_same =
+            |object: &&Value| object["kind"] == "Secret" && object["metadata"]["name"] == self.id.name;
+        let Some(secret) = rendered.iter().find(is_same).filter(|_| self.id.kind.is_kind("", "Secret"))
+        else {
+            return;
+        };
+        for (key, value) in ["data", "stringData"].iter().filter_map(|map| secret[map].as_object()).flatten()
+        {
+            if is_empty(value) && !is_empty(&self.object["data"][key]) {
+                self.generated.push(format!("/data/{key}"));
+            }
+        }
+    }
+
     /// Computes the digest again, after the object has changed.
     pub fn update_digest(&mut self) {
         let mut lasting = self.object.clone();

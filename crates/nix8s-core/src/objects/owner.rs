@@ -46,12 +46,25 @@ pub fn is_client_side_applied(object: &Value) -> bool {
 }
 
 /// The entries of all field managers.
-fn list_managed_fields(object: &Value) -> impl Iterator<Item = &Value> {
+pub(super) fn list_managed_fields(object: &Value) -> impl Iterator<Item = &Value> {
     object["metadata"]["managedFields"].as_array().into_iter().flatten()
 }
 
 fn is_nix8s_entry(entry: &Value) -> bool {
     entry["manager"] == FIELD_MANAGER && entry["operation"] == "Apply"
+}
+
+/// Whether an entry belongs to nix8s or Helm.
+pub(super) fn is_own_entry(entry: &Value) -> bool {
+    is_nix8s_entry(entry) || entry["manager"] == FieldManager::Helm.as_str()
+}
+
+/// When nix8s or Helm has last changed the object, by the API server's clock. These timestamps sort as text.
+pub fn find_last_own_write(object: &Value) -> Option<&str> {
+    list_managed_fields(object)
+        .filter(|entry| is_own_entry(entry))
+        .filter_map(|entry| entry["time"].as_str())
+        .max()
 }
 
 /// A digest of the fields that nix8s, or else Helm, has applied to an object and still owns; `None` if neither owns a field.
@@ -134,6 +147,16 @@ pub fn keep_filled_placeholders(object: &mut Value, live: &Value) {
             value.clone_from(&live["data"][key]);
         }
     }
+}
+
+/// The paths of the keys that a controller owns in a Secret, and that have their live values in `object`.
+pub fn list_controlled_keys(object: &Value, live: &Value) -> Vec<String> {
+    let keys = live["data"].as_object().filter(|_| live["kind"] == "Secret").into_iter().flatten();
+    keys.filter(|(key, value)| object["data"][key] == **value)
+        .map(|(key, _)| [PathSegment::Key("data".to_owned()), PathSegment::Key(key.clone())])
+        .filter(|path| is_set_by_controller(live, path))
+        .map(|path| super::path::format_path(&path))
+        .collect()
 }
 
 /// Removes the empty fields that Kubernetes fills itself. Applying them again would take all permissions from an aggregated role, and the

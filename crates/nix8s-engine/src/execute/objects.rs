@@ -7,6 +7,7 @@ mod delete;
 mod hand_over;
 mod ready;
 mod release;
+mod release_fields;
 mod release_rollback;
 mod rollback;
 

@@ -61,9 +61,14 @@ impl<'lab> Apply<'lab> {
 
     /// Waits until it has ended, with success.
     #[track_caller]
-    pub fn succeeds(mut self) -> String {
+    pub fn succeeds(self) -> String {
+        self.exits_with(0)
+    }
+
+    #[track_caller]
+    pub fn exits_with(mut self, code: i32) -> String {
         let status = self.running.wait().unwrap();
-        assert_eq!(status.code(), Some(0), "{}", self.output());
+        assert_eq!(status.code(), Some(code), "{}", self.output());
         self.output()
     }
 

@@ -10,6 +10,7 @@ use nix8s_core::objects::ObjectAction;
 use nix8s_core::objects::ObjectId;
 use nix8s_core::objects::ReleaseLog;
 use nix8s_core::objects::digest_owned_fields;
+use nix8s_core::objects::list_controlled_keys;
 use nix8s_core::objects::read::parse_objects;
 use nix8s_core::objects::release::Revision;
 use nix8s_core::objects::transfer_to_helm;
@@ -24,6 +25,9 @@ use serde_json::json;
 use super::PlannedChanges;
 use super::SetApplier;
 use super::delete_for_replacement;
+use super::release_fields::fit_for_helm;
+use super::release_fields::keep_controller_writes;
+use super::release_fields::may_lose_writes;
 use super::release_rollback::fail_release;
 use super::release_rollback::settle_or_roll_back;
 use super::save_inventory;
@@ -108,25 +112,21 @@ pub async fn change_release(
     let manifest = deployment.prepare_objects().await?;
     let command = deployment.build_command(&manifest).await?;
     deployment.delete_immutable_objects().await?;
-    if let Err(why) = deployment.run_helm(&command, hold).await {
-        return Err(fail_release(apply, kept, why).await);
+    let helm = Box::pin(deployment.run_helm(&command, hold));
+    let (result, lost_write) = keep_controller_writes(world, &manifest, helm).await;
+    let result = match result {
+        Ok(()) => {
+            deployment.record_objects(&manifest, &mut kept).await?;
+            let wait = planned.wait.filter(|_| *planned.method != ApplyMethod::Adopt);
+            settle_or_roll_back(apply, wait, kept, hold).await
+        }
+        Err(why) => Err(fail_release(apply, kept, why).await),
+    };
+    match (result, lost_write) {
+        (result, None) => result,
+        (Ok(_), Some(lost)) => Err(permanent(lost)),
+        (Err(failure), Some(lost)) => Err(permanent(format!("{}. {lost}", failure.message))),
     }
-    deployment.record_objects(&manifest, &mut kept).await?;
-    settle_or_roll_back(apply, planned.wait.filter(|_| *planned.method != ApplyMethod::Adopt), kept, hold)
-        .await
-}
-
-/// Fits an object to its live state for Helm. The live `spec.replicas` stays in the manifest, because Helm 3 would otherwise reset
-/// an autoscaler's replicas.
-fn fit_for_helm(wanted: &WantedObject, live: Option<&Value>) -> Value {
-    let mut object = wanted.merge_with_live(live);
-    if let Some(live) = live
-        && wanted.object.pointer("/spec/replicas").is_some()
-        && object.pointer("/spec/replicas").is_none()
-    {
-        object["spec"]["replicas"] = live["spec"]["replicas"].clone();
-    }
-    object
 }
 
 impl ReleaseDeployment<'_> {
@@ -181,7 +181,10 @@ impl ReleaseDeployment<'_> {
         inputs.insert(self.release.last_revision + 1, digest);
         kept.release = Some(ReleaseLog { id: id.clone(), inputs, is_adopting, fallback });
         save_inventory(world, &self.set.name, kept).await?;
-        if !manifest.iter().eq(self.release.deployed.iter().map(|deployed| &deployed.object)) {
+        // A rollback cannot fit the `stringData` of a manifest that plain Helm has stored.
+        if self.release.deployed.iter().any(may_lose_writes)
+            || !manifest.iter().eq(self.release.deployed.iter().map(|deployed| &deployed.object))
+        {
             current.replace_manifest(&manifest).save(world).await.map_err(explain_history_error)?;
         }
         Ok(())
@@ -216,6 +219,7 @@ impl ReleaseDeployment<'_> {
                     .await
                     .map_err(|error| from_kube(&format!("passing {} to Helm", wanted.id), &error))?;
             }
+            fitted.ignored.extend(live.iter().flat_map(|live| list_controlled_keys(&fitted.object, live)));
             self.release.id.mark_object(&mut fitted.object);
             fitted.update_digest();
             manifest.push(fitted);

@@ -8,6 +8,8 @@ use nix8s_core::objects::Hook;
 use nix8s_core::objects::Inventory;
 use nix8s_core::objects::ObjectId;
 use nix8s_core::objects::ReleaseLog;
+use nix8s_core::objects::list_controlled_keys;
+use nix8s_core::objects::release::ReleaseId;
 use nix8s_core::state::event::Failure;
 use nix8s_core::tool::helm::release::extract_error;
 use serde_json::Value;
@@ -17,6 +19,8 @@ use super::delete_for_replacement;
 use super::mark_settled;
 use super::ready;
 use super::ready::Unready;
+use super::release_fields::fit_for_helm;
+use super::release_fields::keep_controller_writes;
 use super::save_inventory;
 use crate::execute::StepResult;
 use crate::execute::blocked::ObstacleReporter;
@@ -28,6 +32,8 @@ use crate::objects::release::StoredRevision;
 use crate::objects::release::open_helm;
 use crate::objects::release::read_revision;
 use crate::objects::release::read_revisions;
+use crate::port::KubeError;
+use crate::wanted::WantedObject;
 
 /// Records the release as settled once its objects are ready. If they do not become ready, the release is rolled back where
 /// possible.
@@ -75,17 +81,45 @@ pub async fn fail_release(apply: &SetApplier<'_>, kept: Inventory, why: String) 
     }
 }
 
-/// Indexes the objects of a revision by a key that is the same whether or not the manifest names the default namespace.
+/// Indexes the objects of a revision by [`format_key`].
 fn index_objects(stored: &StoredRevision, namespace: &str) -> Result<BTreeMap<String, Value>, Failure> {
     let objects = stored.revision.parse_objects().map_err(|_| {
         permanent(format!("the manifest of revision {} is not YAML", stored.revision.number()))
     })?;
-    let with_key = |object| {
-        let mut id = ObjectId::from_object(&object).ok()?;
-        id.namespace.take_if(|own| own == namespace);
-        Some((crate::wanted::format_unversioned_name(&id), object))
-    };
+    let with_key = |object| Some((format_key(ObjectId::from_object(&object).ok()?, namespace), object));
     Ok(objects.into_iter().filter_map(with_key).collect())
+}
+
+/// A key that is the same whether or not the manifest names the default namespace.
+fn format_key(mut id: ObjectId, namespace: &str) -> String {
+    id.namespace.take_if(|own| own == namespace);
+    crate::wanted::format_unversioned_name(&id)
+}
+
+/// Updates the manifest of an earlier revision with what controllers have written since the upgrade began. Returns the updated objects.
+async fn refit_manifest(
+    apply: &SetApplier<'_>,
+    release: &ReleaseId,
+    manifest: &mut BTreeMap<String, Value>,
+) -> Result<Vec<WantedObject>, KubeError> {
+    let mut fitted = Vec::new();
+    for wanted in &apply.set.objects {
+        let Some(object) = manifest.get_mut(&format_key(wanted.id.clone(), &release.namespace)) else {
+            continue;
+        };
+        // Values that the failed upgrade has generated are rolled back.
+        let mut earlier = WantedObject { object: object.clone(), generated: Vec::new(), ..wanted.clone() };
+        let live = read_object(apply.world, &wanted.id).await?;
+        earlier.ignored.extend(live.iter().flat_map(|live| list_controlled_keys(live, live)));
+        *object = fit_for_helm(&earlier, live.as_ref());
+        earlier.object.clone_from(object);
+        release.mark_object(&mut earlier.object);
+        if let Some(namespace) = &wanted.id.namespace {
+            earlier.object["metadata"]["namespace"] = namespace.as_str().into();
+        }
+        fitted.push(earlier);
+    }
+    Ok(fitted)
 }
 
 /// Rolls a release back. Returns the revision that was restored, or `None` if there is nothing to roll back.
@@ -124,7 +158,9 @@ async fn roll_back(apply: &SetApplier<'_>, mut kept: Inventory) -> Result<Option
     kept.release.iter_mut().for_each(|log| log.inputs.clone_from(&inputs));
     kept.invalidate_digests(set.objects.iter().map(|wanted| &wanted.id));
     save_inventory(world, &set.name, &kept).await?;
-    if !is_whole {
+    let stored = manifest.clone();
+    let fitted = refit_manifest(apply, &id, &mut manifest).await.map_err(explain)?;
+    if !is_whole || manifest != stored {
         target.replace_manifest(manifest.values()).save(world).await.map_err(explain)?;
     }
     // Helm deletes the objects that are only in the failed manifest. Before 4.2, Helm also fails on an object that is only in the
@@ -150,13 +186,15 @@ async fn roll_back(apply: &SetApplier<'_>, mut kept: Inventory) -> Result<Option
             delete_for_replacement(world, id, &live).await?;
         }
     }
-    let output =
-        world.exec(&helm.roll_back(fallback.revision)).await.map_err(|error| transient(error.to_string()))?;
+    let command = helm.roll_back(fallback.revision);
+    let (output, lost_write) = keep_controller_writes(world, &fitted, Box::pin(world.exec(&command))).await;
+    let output = output.map_err(|error| transient(error.to_string()))?;
     if output.status != 0 {
         return Err(transient(extract_error(&set.redact_message(&output.stderr))));
     }
     kept.objects.retain(|entry| !deleted.contains(&entry.id));
 
     kept.release.iter_mut().for_each(|log| log.fallback = None);
-    save_inventory(world, &set.name, &kept).await.map(|()| Some(fallback.revision))
+    save_inventory(world, &set.name, &kept).await?;
+    lost_write.map_or(Ok(Some(fallback.revision)), |lost| Err(permanent(lost)))
 }

@@ -1,5 +1,6 @@
 //! Charts on a real k3s, with the real Helm. The scenarios share one cluster, and each scenario has a namespace.
 
+mod controllers;
 mod differential;
 mod ownership;
 
@@ -23,6 +24,7 @@ fn charts_behave_as_they_do_with_helm() {
     lab.write_k3s_cluster(&[]);
     install(&lab, Distribution::K3s);
     edit(&lab, |text| text + "policy: { remove: true }\n");
+    controllers::keep_what_is_written_during_hooks(&lab);
     differential::compare_life_of_charts(&lab);
     ownership::keep_values_of_an_earlier_nix8s(&lab);
     ownership::share_a_release_with_others(&lab);
