@@ -175,7 +175,7 @@ async fn apply_directly(
             let returning: Vec<ObjectId> = kept.earlier.iter().map(|earlier| earlier.id.clone()).collect();
             kept.invalidate_digests(returning.iter());
             save_inventory(world, &set.name, &kept).await?;
-            Err(rollback::roll_back(world, &mut kept, &why).await)
+            Err(rollback::roll_back(world, set, &mut kept, &why).await)
         }
         Err(unready) => Err(unready.into()),
     };

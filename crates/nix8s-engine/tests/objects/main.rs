@@ -398,3 +398,25 @@ fn concurrent_writes_of_controllers_are_neither_planned_nor_reverted() {
     let reverted = names.iter().filter(|name| at.get(&locate(name))["data"]["leader"] != "a");
     assert_eq!(Vec::from_iter(reverted), [""; 0]);
 }
+
+#[test]
+fn a_rollback_keeps_what_a_controller_has_written_since_the_upgrade() {
+    let Some(lab) = Lab::start_or_skip(&[]) else { return };
+    let Some(at) = Cluster::start_or_skip(&lab) else { return };
+    let ignored = ", ignoreFields: [{ kind: ConfigMap, paths: [data.leader] }]";
+    let paint = |colour: &str| {
+        object("v1", "ConfigMap", "a", json!({ "data": { "colour": colour, "leader": "none" } }))
+    };
+    let path = "/api/v1/namespaces/default/configmaps/a";
+    at.round(ignored, &[paint("blue")]);
+    let installed = at.get(path);
+    std::thread::scope(|scope| {
+        scope.spawn(|| {
+            assert!((0..10_000).any(|_| at.get(path) != installed), "the upgrade did not begin");
+            let patch = r#"{ "data": { "leader": "a" } }"#;
+            at.server.send_request("PATCH", &format!("{path}?fieldManager=controller"), patch).unwrap();
+        });
+        at.round(&format!("{ignored}, wait: true, timeout: 3s"), &[paint("red"), deployment("web:2", "web")]);
+    });
+    assert_eq!(at.get(path)["data"], json!({ "colour": "blue", "leader": "a" }));
+}

@@ -11,14 +11,18 @@ use nix8s_core::objects::ObjectId;
 use nix8s_core::objects::digest_owned_fields;
 use nix8s_core::objects::extract_applied_fields;
 use nix8s_core::objects::is_immutable;
+use nix8s_core::objects::list_controlled_keys;
 use nix8s_core::state::event::Failure;
 
+use super::CONFLICTS_MAX;
+use super::apply_over_live;
 use super::delete_for_replacement;
 use super::from_kube;
 use crate::execute::failure::permanent;
 use crate::objects::LiveObjects;
 use crate::port::ApplyOptions;
 use crate::port::KubeError;
+use crate::wanted::WantedObject;
 use crate::wanted::WantedSet;
 use crate::world::API_REQUEST_TIMEOUT;
 use crate::world::World;
@@ -59,10 +63,11 @@ pub async fn read_earlier_objects(
 }
 
 /// Restores the earlier objects, updates `kept` to match, and returns the failure to report.
-pub async fn roll_back(world: &World, kept: &mut Inventory, why: &str) -> Failure {
+pub async fn roll_back(world: &World, set: &WantedSet, kept: &mut Inventory, why: &str) -> Failure {
     let earlier = std::mem::take(&mut kept.earlier);
+    let wanted = set.index_by_key();
     for (at, object) in earlier.iter().enumerate().rev() {
-        match restore_object(world, object).await {
+        match restore_object(world, object, wanted.get(&object.id.key()).copied()).await {
             // The object was deleted, because it did not exist before the upgrade.
             Ok(None) => kept.objects.retain(|applied| !applied.id.is_same(&object.id)),
             Ok(Some(fields)) => {
@@ -84,10 +89,14 @@ pub async fn roll_back(world: &World, kept: &mut Inventory, why: &str) -> Failur
 
 /// Restores one object, or deletes it if it did not exist before. Returns the digest of the fields that nix8s then owns; `None`
 /// after a deletion.
-async fn restore_object(world: &World, earlier: &EarlierObject) -> Result<Option<String>, Failure> {
+async fn restore_object(
+    world: &World,
+    earlier: &EarlierObject,
+    wanted: Option<&WantedObject>,
+) -> Result<Option<String>, Failure> {
     let (objects, id) = (world.ports.kube.objects(), &earlier.id);
     let doing = |error: KubeError| from_kube(&format!("rolling back {id}"), &error);
-    let live = world.call_api(API_REQUEST_TIMEOUT, objects.get(id)).await.map_err(doing)?;
+    let mut live = world.call_api(API_REQUEST_TIMEOUT, objects.get(id)).await.map_err(doing)?;
     let Some(object) = &earlier.object else {
         if let Some(live) = live {
             let uid = live["metadata"]["uid"].as_str().unwrap_or_default();
@@ -96,13 +105,32 @@ async fn restore_object(world: &World, earlier: &EarlierObject) -> Result<Option
         return Ok(None);
     };
     let how = ApplyOptions { is_dry_run: false, takes_over: true, manager: FieldManager::Nix8s };
-    let mut applied = world.call_api(API_REQUEST_TIMEOUT, objects.apply(object, how)).await;
-    if let (Err(KubeError::Refused { message }), Some(live)) = (&applied, &live)
-        && is_immutable(message)
-    {
+    let mut conflicts = 0;
+    loop {
+        // What controllers have written since the upgrade began is not rolled back.
+        let ignored = wanted.iter().flat_map(|wanted| wanted.ignored.clone());
+        let restored = WantedObject {
+            id: id.clone(),
+            object: object.clone(),
+            digest: String::new(),
+            generated: Vec::new(),
+            was_encrypted: wanted.is_none_or(|wanted| wanted.was_encrypted),
+            ignored: ignored.chain(live.iter().flat_map(|live| list_controlled_keys(live, live))).collect(),
+            is_in_release: false,
+        };
+        let refusal = match apply_over_live(world, &restored, live.as_ref(), how).await {
+            Ok(after) => return Ok(Some(digest_owned_fields(&after).unwrap_or_default())),
+            Err(KubeError::Refused { message }) => message,
+            Err(error) => return Err(doing(error)),
+        };
         // The upgrade had replaced the object, so the rollback has to replace it too.
-        delete_for_replacement(world, id, live).await?;
-        applied = world.call_api(API_REQUEST_TIMEOUT, objects.apply(object, how)).await;
+        if let Some(live) = live.as_ref().filter(|_| is_immutable(&refusal) && conflicts < CONFLICTS_MAX) {
+            delete_for_replacement(world, id, live).await?;
+        }
+        let now = world.call_api(API_REQUEST_TIMEOUT, objects.get(id)).await.map_err(doing)?;
+        if now == live || conflicts == CONFLICTS_MAX {
+            return Err(doing(KubeError::Refused { message: restored.redact_message(&refusal) }));
+        }
+        (live, conflicts) = (now, conflicts + 1);
     }
-    Ok(Some(digest_owned_fields(&applied.map_err(doing)?).unwrap_or_default()))
 }
