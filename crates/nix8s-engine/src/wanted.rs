@@ -134,19 +134,19 @@ impl WantedObject {
         }
     }
 
-    /// Treats the keys of a deployed Secret as generated if the chart renders them empty. An upgrade has copied a controller's values
-    /// into the manifest, and the controller may have rotated them since.
-    pub fn mark_filled_placeholders(&mut self, rendered: &[Value]) {
+    /// Treats the keys of a deployed Secret as generated if the chart renders them empty: an upgrade has copied a controller's values
+    /// into the manifest, and the controller may have rotated them since. If the Secret renders only against a cluster, any key may
+    /// be generated.
+    pub fn mark_rotatable_keys(&mut self, offline: &[Value]) {
         let is_empty = |value: &Value| value.is_null() || *value == "";
-        let is_same =
-            |object: &&Value| object["kind"] == "Secret" && object["metadata"]["name"] == self.id.name;
-        let Some(secret) = rendered.iter().find(is_same).filter(|_| self.id.kind.is_kind("", "Secret"))
-        else {
-            return;
-        };
-        for (key, value) in ["data", "stringData"].iter().filter_map(|map| secret[map].as_object()).flatten()
-        {
-            if is_empty(value) && !is_empty(&self.object["data"][key]) {
+        let keys = self.object["data"].as_object().filter(|_| self.id.kind.is_kind("", "Secret"));
+        for (key, _) in keys.into_iter().flatten().filter(|(_, value)| !is_empty(value)) {
+            let is_configured = |object: &Value| {
+                object["kind"] == "Secret"
+                    && object["metadata"]["name"] == self.id.name
+                    && !(is_empty(&object["data"][key]) && is_empty(&object["stringData"][key]))
+            };
+            if !offline.iter().any(is_configured) {
                 self.generated.push(format!("/data/{key}"));
             }
         }

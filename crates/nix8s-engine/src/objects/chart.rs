@@ -216,7 +216,7 @@ impl ChartSet<'_> {
                 wanted.generated = pointers.clone().collect();
             }
         }
-        deployed.objects.iter_mut().for_each(|wanted| wanted.mark_filled_placeholders(&self.printed.objects));
+        deployed.objects.iter_mut().for_each(|wanted| wanted.mark_rotatable_keys(&self.printed.objects));
         Ok(deployed)
     }
 

@@ -67,6 +67,8 @@ pub fn keep_what_is_written_during_hooks(lab: &Lab) {
     apply_with_code(lab, 0);
     assert_eq!(read(), "red,test,red,red");
     patch("secret/shared", "stringData: { pre-upgrade: rotated }");
+    // Without a rendering, nix8s knows neither the chart's CRDs nor its generated values.
+    sh(lab, "mkdir ~/broken; ln -s /bin/false ~/broken/helm; ! PATH=~/broken:$PATH nix8s apply --yes");
     apply_with_code(lab, 0);
     assert_eq!(read(), "red,test,red,rotated");
     configure_charts(lab, &[], "");

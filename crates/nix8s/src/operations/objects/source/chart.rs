@@ -95,12 +95,14 @@ fn digest_files(path: &Path) -> io::Result<String> {
 }
 
 /// Renders a chart without a cluster. The result begins with the chart's prerequisites, which are also added to `input`.
+///
+/// After the inner error, the templates may still render against a cluster. After the outer error, not even the chart's CRDs are known.
 pub fn render_chart(
     chart: &Chart,
     set: &ObjectSet,
     cluster: &Cluster,
     input: &mut ChartInput,
-) -> Result<Vec<RenderedObject>, SetError> {
+) -> Result<Result<Vec<RenderedObject>, SetError>, SetError> {
     let namespace = set.namespace.as_deref().unwrap_or("default");
     let command = helm::render_chart_offline(chart, input, namespace, &cluster.version);
     let rendered = run_helm(&command, input)
@@ -111,7 +113,10 @@ pub fn render_chart(
             (crds, Ok(first.into_iter().zip(second)))
         }
         // Unlike `helm template`, `helm show crds` also lists the CRDs of disabled subcharts.
-        Err(error) => (run_helm(&helm::show_part("crds", input), input).unwrap_or_default(), Err(error)),
+        Err(error) => match run_helm(&helm::show_part("crds", input), input) {
+            Ok(crds) => (crds, Err(error)),
+            Err(_) => return Err(error),
+        },
     };
     crds.retain(|_| set.crds != CrdPolicy::Skip);
     let created = chart
@@ -123,8 +128,10 @@ pub fn render_chart(
         was_encrypted: input.is_secret,
         object,
     };
-    let templates = templates?.filter(|(object, _)| !Hook::is_never_run(object)).map(mark_generated);
-    Ok(input.prerequisites.iter().cloned().map(RenderedObject::from).chain(templates).collect())
+    Ok(templates.map(|templates| {
+        let templates = templates.filter(|(object, _)| !Hook::is_never_run(object)).map(mark_generated);
+        input.prerequisites.iter().cloned().map(RenderedObject::from).chain(templates).collect()
+    }))
 }
 
 fn run_helm(command: &Command, input: &ChartInput) -> Result<Vec<Value>, SetError> {

@@ -156,11 +156,13 @@ pub fn render_with_input(
         }
         ObjectSource::Text(content) => plain(parse_text("content", content)?),
         ObjectSource::Chart(chart) => {
-            let input = input.insert(chart::prepare_input(chart, places)?);
-            match known.contains(&(set.name.clone(), input.digest.clone())) {
-                true => Vec::new(),
-                false => chart::render_chart(chart, set, cluster, input)?,
-            }
+            let mut prepared = chart::prepare_input(chart, places)?;
+            let objects = match known.contains(&(set.name.clone(), prepared.digest.clone())) {
+                true => Ok(Vec::new()),
+                false => chart::render_chart(chart, set, cluster, &mut prepared)?,
+            };
+            *input = Some(prepared);
+            objects?
         }
     };
     for made in &mut all {
