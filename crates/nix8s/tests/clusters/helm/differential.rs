@@ -98,8 +98,8 @@ pub fn compare_life_of_charts(lab: &Lab) {
             .for_each(|(name, template)| write_chart(lab, name, version, template));
         configure_charts(lab, &NAMES, &format!("namespace: by-nix8s, values: {{ colour: {colour} }}"));
         apply_with_code(lab, code);
-        if code == 0 {
-            // A plan for unchanged charts does not start Helm.
+        if code == 0 && !sh(lab, "helm version --short").starts_with("v3.") {
+            // A plan for unchanged charts does not start Helm. With Helm 3, custom resources are an exception.
             sh(
                 lab,
                 "mkdir -p ~/broken; ln -sf /bin/false ~/broken/helm; PATH=~/broken:$PATH nix8s plan --detailed-exitcode",
