@@ -21,6 +21,8 @@ in
   );
   # The lab has no artwork.
   boot.loader.grub.splashImage = null;
+  # The server's clock counts instructions (power-on.sh), so a menu that polls the keyboard for five seconds would take four minutes.
+  boot.loader.timeout = 0;
   # Debian's root has no auditctl.
   systemd.services.audit.enable = false;
   # These cost an emulated processor minutes.
