@@ -144,6 +144,11 @@ fn describe_false_wait(
             let stays = |name: &MachineName| !away.contains(name) && world.fleet.machines.contains_key(name);
             e.members.len() == 1 || !e.members.keys().any(stays)
         }),
+        Cause::Refused if matches!(wait.reason, Some(Reason::UntouchedMemberIsUnhealthy { .. })) => host
+            .is_some_and(|m| {
+                let is_skipped = world.fleet.machines.get(&m.name).is_some_and(|it| it.skip);
+                is_skipped && !world.is_healthy_voter(m)
+            }),
         // Simulated clusters have a pod network, and clocks that are off by a few minutes at most.
         Cause::NoPodNetwork
         | Cause::WrongClock

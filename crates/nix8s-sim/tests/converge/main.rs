@@ -54,6 +54,14 @@ fn a_control_plane_without_a_quorum_has_a_true_cause() {
     }
 }
 
+/// In seed 49, Kubernetes stops on a control plane that has `skip`.
+#[test]
+fn a_skipped_control_plane_with_an_unhealthy_member_has_a_true_cause() {
+    if let Err(finding) = explore::run(49, Settings::default()) {
+        panic!("{finding}");
+    }
+}
+
 /// Seed 5077 loses the end of a record, 5679 sees a learner that has just been promoted, and in 9472 a lost control plane returns
 /// with another CA while a worker needs a certificate.
 #[test]
