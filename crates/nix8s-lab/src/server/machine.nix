@@ -25,6 +25,12 @@ in
   boot.loader.timeout = 0;
   # Debian's root has no auditctl.
   systemd.services.audit.enable = false;
+  # nix8s gives a probe 20 seconds of real time, which are only enough if Kubernetes does not get half of the emulated processor.
+  systemd.slices.user = {
+    overrideStrategy = "asDropin";
+    sliceConfig.CPUWeight = 2000;
+  };
+  systemd.services.sshd.serviceConfig.Slice = "user.slice";
   # These cost an emulated processor minutes.
   services.k3s.extraFlags = [
     "--disable-helm-controller"

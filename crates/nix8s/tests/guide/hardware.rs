@@ -46,7 +46,7 @@ fn a_server_keeps_its_data_through_five_changes_of_its_hardware() {
 fn install(lab: &Lab, user: &User<'_>) -> Server {
     let (address, mut settings) = (Server::ADDRESS, choose_k3s());
     settings["version"] = json!(FIRST.rsplit_once('.').unwrap().0);
-    settings["gates"] = json!({ "soak": "1s" });
+    settings["gates"] = json!({ "soak": "1s", "timeout": "20m" });
     user.run("echo \"memory=2048 disks='system data'\" > ~/server/hardware");
     let (mut server, key) = boot_from_stick(lab, user, &settings);
     user.run(&format!("nix8s init {address} --accept-host-key {key} --disk {address}=/dev/vda"));
