@@ -97,6 +97,7 @@ pub fn sum_up<'a>(lab: &Lab, hosts: impl Iterator<Item = Host<'a>>, since: f64) 
             api_gap = api_gap.max(at - failing_since.take().unwrap_or(at));
         } else {
             failing_since.get_or_insert(at);
+            println!("  the API address failed after {:.1} s, with the status {status}", at - since);
         }
     }
     let mut requests: BTreeMap<String, (usize, usize)> = BTreeMap::new();
