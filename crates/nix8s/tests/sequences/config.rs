@@ -18,6 +18,7 @@ pub struct Config {
     chart: u32,
     no_reboots: bool,
     defaults: bool,
+    pub encryption: bool,
     /// Whether the maintenance window is days away.
     pub window: bool,
     /// Whether w1 is configured with a network card that it does not have.
@@ -44,7 +45,7 @@ impl Config {
             ["no-reboots"] => self.no_reboots = !self.no_reboots,
             ["window"] => self.window = true,
             ["data-disk"] => self.data_disk ^= true,
-            ["defaults"] => self.defaults = true,
+            ["defaults"] => (self.defaults, self.encryption) = (true, true),
             ["card"] => self.other_card = true,
             ["add-worker"] => _ = self.members.insert("w3".to_owned()),
             ["add-control-planes"] => self.members.extend(["cp4", "cp5"].map(str::to_owned)),
@@ -79,6 +80,8 @@ impl Config {
         }
         if self.defaults {
             cluster["defaults"] = json!("2026-12");
+        }
+        if self.encryption {
             cluster["secrets"]["encryptionAtRest"] = json!(true);
         }
         if self.window {

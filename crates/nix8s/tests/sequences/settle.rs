@@ -27,10 +27,16 @@ impl Play<'_> {
         self.repair_hardware()?;
         let mut tries: BTreeMap<String, u32> = BTreeMap::new();
         let mut situations = BTreeSet::new();
+        let mut wants_encryption = self.config.encryption;
         for _ in 0..APPLIES_MAX {
             self.await_boots();
             let answer = self.run(APPLY)?;
             if answer.code == Some(0) {
+                // An encryption that a remedy has postponed must work now.
+                if std::mem::take(&mut wants_encryption) && !self.config.encryption {
+                    self.config.encryption = true;
+                    continue;
+                }
                 return if self.world.has_quorum() {
                     Ok(())
                 } else {
@@ -136,6 +142,11 @@ impl Play<'_> {
             self.config.version = version.to_owned();
             return Ok(true);
         }
+        if command == "edit encryption" {
+            self.log.push(command);
+            self.config.encryption = false;
+            return Ok(true);
+        }
         if command == "edit members" {
             self.site.copy_approved_members();
             self.config.members.extend(
@@ -198,6 +209,7 @@ impl Play<'_> {
             | Remedy::AcceptOutage { .. }
             | Remedy::AllowOutage => return None,
             Remedy::KeepConfigured => return Some("edit members".to_owned()),
+            Remedy::PostponeEncryption => return Some("edit encryption".to_owned()),
             Remedy::SetVersion { version } => return Some(format!("edit version {version}")),
             Remedy::RestartOn { .. }
             | Remedy::LeaveBehind { .. }

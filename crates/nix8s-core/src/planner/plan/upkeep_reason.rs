@@ -81,6 +81,9 @@ macro_rules! add_upkeep_reasons {
     [Earlier] AwaitsSecretsKey { name: MachineName } "{name} waits for the key that encrypts Secrets";
     [Earlier] JoinsAfterEncryption { name: MachineName, via: MachineName }
         "{name} joins when {via} runs with `secrets.encryptionAtRest`. If {via} cannot be updated, add that setting after the join";
+    [Refused] EncryptionBlocksReturn { name: MachineName, via: MachineName }
+        "{name} cannot join before {via} has been updated to encrypt Secrets, and {via} is not restarted while a control plane is missing: {}, \
+         apply, and add the setting again when all control planes are back" => PostponeEncryption;
     [Earlier] EncryptionAwaitsMachine { name: MachineName }
         "the Secrets are encrypted when every control plane works and runs its configured system, which {name} does not";
     [Refused] SecretsKeysDiffer { name: MachineName, other: MachineName }

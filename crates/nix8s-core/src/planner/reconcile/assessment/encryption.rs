@@ -42,5 +42,22 @@ pub fn await_join_target(cx: &Machines<'_>, view: &MachineView<'_>) -> Option<Re
         Distribution::K3s => reads_with_key(via),
         Distribution::Kubeadm | Distribution::K0s => find_key(via).is_some(),
     };
-    (!is_ready).then(|| Reason::JoinsAfterEncryption { name: view.name.clone(), via: via.name.clone() })
+    if is_ready {
+        return None;
+    }
+    let name = view.name.clone();
+    Some(if must_postpone_encryption(cx, via) {
+        Reason::EncryptionBlocksReturn { name, via: via.name.clone() }
+    } else {
+        Reason::JoinsAfterEncryption { name, via: via.name.clone() }
+    })
+}
+
+/// Whether a join and the update of `via` wait for each other: etcd's quorum forbids the update until a returning control plane has
+/// joined. The user can take the setting back as long as no key is active.
+fn must_postpone_encryption(cx: &Machines<'_>, via: &MachineView<'_>) -> bool {
+    cx.cluster.distribution == Distribution::K3s
+        && via.running_system().zip(via.wanted).is_some_and(|(runs, wanted)| runs.path != wanted.path)
+        && cx.find_returning_control_plane().is_some()
+        && !cx.views.values().filter_map(find_key).any(|key| key.is_active)
 }
