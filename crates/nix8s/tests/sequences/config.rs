@@ -23,6 +23,8 @@ pub struct Config {
     pub window: bool,
     /// Whether w1 is configured with a network card that it does not have.
     pub other_card: bool,
+    /// Whether w2 is configured with the name that its network card has after `simulate hardware w2 other-interface`.
+    pub renamed_card: bool,
     /// Whether w2 is configured with a second data disk.
     pub data_disk: bool,
 }
@@ -117,6 +119,9 @@ impl Config {
         let mut member = json!({ "node": "machine", "role": role, "ip": format!("10.1.0.{host}"), "skip": self.skipped.contains(name), "power": power });
         if self.data_disk && name == "w2" {
             member["install"] = json!({ "disks": { "data": ["/dev/sdb", "/dev/disk/by-id/added"] } });
+        }
+        if self.renamed_card && name == "w2" {
+            member["network"] = json!({ "interface": "enp9s0" });
         }
         if self.other_card && name == "w1" {
             member["network"] = json!({ "mac": "02:00:00:00:00:99" });

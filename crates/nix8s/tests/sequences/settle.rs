@@ -51,7 +51,8 @@ impl Play<'_> {
             }
             // After a rollback or a failed step, `apply` has no wait and asks to be run again.
             let may_repeat = answer.waits.is_empty() && tries.insert(APPLY.to_owned(), 1).is_none();
-            if !self.undo_mistakes() && !self.follow_remedy(APPLY, &answer, &mut tries)? && !may_repeat {
+            if !self.undo_mistakes(&answer) && !self.follow_remedy(APPLY, &answer, &mut tries)? && !may_repeat
+            {
                 return Err(format!("no remedy leads out of {}", Vec::from_iter(kinds).join(", ")));
             }
         }
@@ -99,14 +100,21 @@ impl Play<'_> {
     }
 
     /// Corrects a wrong network card or wrong disk names, once `apply` has had the chance to stumble over them.
-    fn undo_mistakes(&mut self) -> bool {
+    fn undo_mistakes(&mut self, answer: &Answer) -> bool {
         let w1 = name_machine("w1");
         let is_swapped =
             self.world.hosts[&w1].disks.iter().any(|disk| disk.data && disk.paths[0] == "/dev/sda");
         if is_swapped {
             self.alter_world(alter::swap_disk_names, &w1);
         }
-        std::mem::take(&mut self.config.other_card) || is_swapped
+        let w2 = Some(name_machine("w2"));
+        let must_rename = !self.config.renamed_card
+            && answer.waits.iter().any(|wait| {
+                matches!(wait.kind, ReasonKind::DoesNotFit | ReasonKind::DoesNotFitAlone)
+                    && wait.machine == w2
+            });
+        self.config.renamed_card |= must_rename;
+        std::mem::take(&mut self.config.other_card) || is_swapped || must_rename
     }
 
     /// Follows the remedies of an answer until one of them works. Returns whether anything was left to try.
