@@ -149,6 +149,9 @@ fn describe_false_wait(
                 let is_skipped = world.fleet.machines.get(&m.name).is_some_and(|it| it.skip);
                 is_skipped && !world.is_healthy_voter(m)
             }),
+        Cause::Refused if matches!(wait.reason, Some(Reason::EncryptionBlocksReturn { .. })) => {
+            world.fleet.secrets.encryption_at_rest && host.is_some_and(|m| !world.is_healthy_voter(m))
+        }
         // Simulated clusters have a pod network, and clocks that are off by a few minutes at most.
         Cause::NoPodNetwork
         | Cause::WrongClock
