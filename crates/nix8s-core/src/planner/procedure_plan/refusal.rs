@@ -61,7 +61,7 @@ pub enum Refusal {
     #[error("the cluster cannot return to the earlier release: there is no system for {name}: {why}")]
     NoEarlierSystem { name: MachineName, why: String },
     #[error("{name} cannot move to the new network: {why}")]
-    CannotMove { name: MachineName, why: String },
+    CannotMove { name: MachineName, why: String, remedy: Option<Remedy> },
 
     #[error("no control plane has joined the cluster yet")]
     NoCluster,
@@ -146,7 +146,11 @@ impl Refusal {
             Self::KeysDiffer => "Copy the newest `encryption-provider-config` file to all control planes.".to_owned(),
             Self::WouldStayNewer(name) => format!("Start the machine again; or, if it is gone for good, run {}.", offer(lost(name))),
             Self::MayRollBack(_) => "Wait a few minutes until the machine has rolled back, or reboot it. Then run the same command again.".to_owned(),
-            Self::CannotMove { .. } => "Every member must have its new address (`ip address add`), and only the network may have changed in the configuration. \
+            Self::CannotMove { remedy: Some(remedy @ Remedy::SetVersion { .. }), .. } => {
+                format!("Until the cluster has moved, {}. Then run the same command again.", offer(remedy.clone()))
+            }
+            Self::CannotMove { remedy: Some(remedy), .. } => format!("Run {}, and then the same command again.", offer(remedy.clone())),
+            Self::CannotMove { remedy: None, .. } => "Every member must have its new address (`ip address add`), and only the network may have changed in the configuration. \
                 To move without a worker, set its `skip: true`.".to_owned(),
             Self::NoEarlierSystem { .. } => "`nix8s plan` shows what is wrong with the configuration.".to_owned(),
             Self::NotReturned(_) => format!("Nothing was changed. Run {} first.", offer(Remedy::Apply)),

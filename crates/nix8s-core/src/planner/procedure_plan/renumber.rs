@@ -14,6 +14,7 @@ use crate::model::Reboot;
 use crate::model::Role;
 use crate::model::Unlock;
 use crate::planner::plan::Purpose;
+use crate::planner::plan::Remedy;
 use crate::secret::procedure::ProcedureAction;
 use crate::state::effect::Effect;
 use crate::state::observed::Observed;
@@ -36,15 +37,15 @@ pub fn plan_renumbering(
         cluster.machines.values().filter(|it| it.role != Role::None && !it.skip && !roster.is_gone(&it.name));
     for machine in members {
         let name = || machine.name.clone();
-        let refuse = |why: &str| Refusal::CannotMove { name: name(), why: why.to_owned() };
+        let refuse = |why: &str| Refusal::CannotMove { name: name(), why: why.to_owned(), remedy: None };
         let probe = seen.machines.get(&machine.name).and_then(|it| it.probe.as_ref());
         let probe = probe.ok_or_else(|| refuse("it does not answer at its new address"))?;
         let system = seen.wanted.as_option().and_then(|systems| systems.get(&machine.name));
         let system = system.ok_or_else(|| {
             refuse(seen.no_systems.as_deref().unwrap_or("its system could not be evaluated"))
         })?;
-        if let Some(why) = find_obstacle(cluster, seen, machine, (probe, system)) {
-            return Err(refuse(why));
+        if let Some((why, remedy)) = find_obstacle(cluster, seen, machine, (probe, system)) {
+            return Err(Refusal::CannotMove { name: name(), why: why.to_owned(), remedy });
         }
         // A Tang server may have moved too.
         let enrol = machine
@@ -83,19 +84,18 @@ fn find_obstacle(
     seen: &Observed,
     machine: &Machine,
     (probe, system): (&Probe, &System),
-) -> Option<&'static str> {
+) -> Option<(&'static str, Option<Remedy>)> {
     let is_ours = probe
         .mark
         .as_ref()
         .is_some_and(|mark| mark.cluster == cluster.name.as_str() && mark.machine == machine.name.as_str());
     let Some(running) = probe.running.as_ref().filter(|_| is_ours && probe.os.nixos_release().is_some())
     else {
-        return Some("the machine at its new address does not run its installed system");
+        return Some(("the machine at its new address does not run its installed system", None));
     };
     let minor = |system: &System| system.version.as_ref().map(|version| version.minor);
     let foundations = system.foundation.as_ref().zip(running.foundation.as_ref());
-    let changes_more = minor(running) != minor(system)
-        || running.layout.as_ref().is_some_and(|_| running.layout != system.layout)
+    let changes_more = running.layout.as_ref().is_some_and(|_| running.layout != system.layout)
         || foundations.is_some_and(|(wanted, is)| wanted.find_difference(is).is_some())
         || (probe.datastore && machine.role != Role::ControlPlane);
     let known = seen.history.machines.get(&machine.name);
@@ -104,22 +104,34 @@ fn find_obstacle(
     let obstacles = [
         (
             uuid.is_some_and(|uuid| *uuid != probe.hardware.uuid),
-            "it has another mainboard; unless it is a clone, run `nix8s node accept`",
+            "it has another mainboard; make sure that it is not a clone",
+            Some(Remedy::AcceptHardware { machine: machine.name.to_string() }),
         ),
         (
             node.is_some_and(ObservedNode::is_paused),
-            "it is paused, and its new Node would take pods; run `nix8s node undrain`",
+            "it is paused, and its new Node would take pods",
+            Some(Remedy::Undrain { machine: machine.name.to_string() }),
         ),
         (
-            changes_more,
-            "the configuration also changes its role, its disks, its Kubernetes release or a fixed setting",
+            minor(running) != minor(system),
+            "the configuration also changes its Kubernetes release",
+            running
+                .version
+                .as_ref()
+                .map(|version| Remedy::SetVersion { version: version.minor_only().to_string() }),
         ),
+        (changes_more, "the configuration also changes its role, its disks or a fixed setting", None),
         (
             probe.survey_disks(system, machine, &[]).holds_update,
             "its disks are not at their configured paths",
+            None,
         ),
-        (seen.history.hold.is_some(), "a rollback holds it at an earlier system"),
-        (probe.pending, "it has an unconfirmed switch, and will roll back in a few minutes"),
+        (
+            seen.history.hold.is_some(),
+            "a rollback holds it at an earlier system",
+            Some(Remedy::ReleaseHold { cluster: cluster.name.to_string() }),
+        ),
+        (probe.pending, "it has an unconfirmed switch, and will roll back in a few minutes", None),
     ];
-    obstacles.into_iter().find_map(|(holds, why)| holds.then_some(why))
+    obstacles.into_iter().find_map(|(holds, why, remedy)| holds.then_some((why, remedy)))
 }
