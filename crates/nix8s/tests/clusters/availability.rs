@@ -24,8 +24,8 @@ use clients::read_clock;
 const HOSTS: [&str; 5] = ["w1", "w2", "cp1", "cp2", "cp3"];
 const VIP: &str = "10.80.0.100";
 
-/// The gap in seconds that the client of the API address sees if a single request fails.
-const ONE_REQUEST: f64 = 1.1;
+/// The seconds for which the API address may be silent while keepalived hands it over.
+const HANDOVER: f64 = 1.1;
 
 #[test]
 #[ignore = "takes half an hour and both processors; `make test-features` runs it"]
@@ -52,7 +52,7 @@ fn measure_availability(distribution: Distribution) {
     let mut roll_out = |event: &str, args: &[&str]| {
         let outcome = observe(&lab, event, || drop(nix8s(&lab, args, 0)));
         misses.extend(
-            (outcome.count_failures() > 0 || outcome.api_gap > ONE_REQUEST)
+            (outcome.count_failures() > 0 || outcome.api_gap > HANDOVER)
                 .then(|| format!("{event}: {outcome}")),
         );
     };

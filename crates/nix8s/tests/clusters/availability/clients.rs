@@ -67,13 +67,14 @@ pub fn start(lab: &Lab) -> Server {
     wait_for_applications(lab);
     apply(lab, "clients", include_str!("clients.yaml"));
     eventually(lab, "kubectl rollout status deployment/client --timeout=10s");
-    // A slow answer is no gap, but a connection that is not accepted is.
+    // A slow answer is no gap, but a connection that is not accepted is. A request that is under way when the address moves hangs
+    // until its timeout, so the next request must not wait for it.
     let ask = format!(
         "curl -sk --connect-timeout 0.8 -m 5 -o /dev/null -w %{{http_code}} https://{VIP}:6443/version"
     );
     Server::start(
         lab,
-        &format!("bash -c 'while sleep 0.2; do echo $EPOCHREALTIME $({ask}); done >~/api.log'"),
+        &format!("bash -c 'while sleep 0.2; do echo $EPOCHREALTIME $({ask}) & done >>~/api.log'"),
     )
 }
 
@@ -91,8 +92,10 @@ pub fn sum_up<'a>(lab: &Lab, hosts: impl Iterator<Item = Host<'a>>, since: f64) 
         Some((at.parse::<f64>().ok().filter(|at| *at >= since)?, rest.to_owned()))
     };
     let (mut api_gap, mut failing_since) = (0.0_f64, None);
-    for (at, status) in std::fs::read_to_string(lab.home().join("api.log")).unwrap().lines().filter_map(split)
-    {
+    let log = std::fs::read_to_string(lab.home().join("api.log")).unwrap();
+    let mut answers: Vec<_> = log.lines().filter_map(split).collect();
+    answers.sort_by(|a, b| a.0.total_cmp(&b.0));
+    for (at, status) in answers {
         if status.starts_with(['2', '4']) {
             api_gap = api_gap.max(at - failing_since.take().unwrap_or(at));
         } else {
