@@ -12,8 +12,6 @@ use serde_json::Value;
 use super::FIELD_MANAGER;
 use super::PathSegment;
 use super::owner::FieldManager;
-use super::owner::is_own_entry;
-use super::owner::list_managed_fields;
 
 /// Field managers of programs that install objects, and lose their fields when nix8s takes over.
 const INSTALLERS: &[&str] = &["helm", "kubectl", "kubectl-client-side-apply", "kubectl-create"];
@@ -37,20 +35,6 @@ pub fn transfer_to_helm(live: &Value) -> Option<Vec<Value>> {
 /// `kubectl-client-side-apply`, whereas they could never remove a field that nix8s still owns.
 pub fn transfer_to_kubectl(live: &Value) -> Option<Vec<Value>> {
     transfer_fields(live, |entry| entry["manager"] == FIELD_MANAGER, "kubectl-client-side-apply", "Update")
-}
-
-/// The owners of an object's fields after other programs have got back the fields that they owned in `before`.
-pub fn restore_other_owners(live: &Value, before: &Value) -> Vec<Value> {
-    let mut all: Vec<Value> = list_managed_fields(live).cloned().collect();
-    for former in list_managed_fields(before).filter(|entry| !is_own_entry(entry)) {
-        let is_same =
-            |entry: &&mut Value| ["manager", "operation"].iter().all(|key| entry[key] == former[key]);
-        match all.iter_mut().find(is_same) {
-            Some(entry) => merge_field_sets(&mut entry["fieldsV1"], &former["fieldsV1"]),
-            None => all.push(former.clone()),
-        }
-    }
-    all
 }
 
 fn transfer_fields(

@@ -32,21 +32,6 @@ fn copy_ignored_fields(path: &mut Vec<PathSegment>, wanted: &mut Value, live: &V
     }
 }
 
-/// Undoes the write of a `stale` object: each field that still has the stale value gets the value from `before` that write.
-pub fn restore_reverted_fields(current: &mut Value, stale: &Value, before: &Value) {
-    let parts: BTreeSet<PathSegment> = list_parts(stale).into_iter().chain(list_parts(before)).collect();
-    // Positions in a list that has changed again say nothing about its items.
-    for part in parts.into_iter().filter(|part| !matches!(part, PathSegment::Item(_))) {
-        let (stale, before) = (part.find_in(stale), part.find_in(before));
-        if part.find_in(current) == stale {
-            set_part(current, &part, before);
-        } else if let (Some(current), Some(stale), Some(before)) = (part.find_mut_in(current), stale, before)
-        {
-            restore_reverted_fields(current, stale, before);
-        }
-    }
-}
-
 fn set_part(parent: &mut Value, part: &PathSegment, value: Option<&Value>) {
     if let (Some(own), Some(value)) = (part.find_mut_in(parent), value) {
         return own.clone_from(value);
@@ -71,16 +56,6 @@ mod tests {
 
     use super::*;
     use crate::objects::list_field_changes;
-
-    #[test]
-    fn a_restore_keeps_what_was_written_after_the_stale_write() {
-        let stale = json!({ "data": { "reverted": 1, "rewritten": 1, "deleted": 1 }, "list": [1] });
-        let before = json!({ "data": { "reverted": 2, "rewritten": 2 }, "list": [1, 2] });
-        let mut current =
-            json!({ "data": { "reverted": 1, "rewritten": 3, "deleted": 1, "new": 3 }, "list": [1] });
-        restore_reverted_fields(&mut current, &stale, &before);
-        assert_eq!(current, json!({ "data": { "reverted": 2, "rewritten": 3, "new": 3 }, "list": [1, 2] }));
-    }
 
     #[test]
     fn every_path_that_a_plan_prints_can_be_ignored() {

@@ -46,25 +46,12 @@ pub fn is_client_side_applied(object: &Value) -> bool {
 }
 
 /// The entries of all field managers.
-pub(super) fn list_managed_fields(object: &Value) -> impl Iterator<Item = &Value> {
+fn list_managed_fields(object: &Value) -> impl Iterator<Item = &Value> {
     object["metadata"]["managedFields"].as_array().into_iter().flatten()
 }
 
 fn is_nix8s_entry(entry: &Value) -> bool {
     entry["manager"] == FIELD_MANAGER && entry["operation"] == "Apply"
-}
-
-/// Whether an entry belongs to nix8s or Helm.
-pub(super) fn is_own_entry(entry: &Value) -> bool {
-    is_nix8s_entry(entry) || entry["manager"] == FieldManager::Helm.as_str()
-}
-
-/// When nix8s or Helm has last changed the object, by the API server's clock. These timestamps sort as text.
-pub fn find_last_own_write(object: &Value) -> Option<&str> {
-    list_managed_fields(object)
-        .filter(|entry| is_own_entry(entry))
-        .filter_map(|entry| entry["time"].as_str())
-        .max()
 }
 
 /// A digest of the fields that nix8s, or else Helm, has applied to an object and still owns; `None` if neither owns a field.

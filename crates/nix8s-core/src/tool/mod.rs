@@ -128,7 +128,7 @@ pub fn directory_mode(directory: &str) -> u32 {
     if directory.ends_with(SECRETS_DIR) { 0o700 } else { 0o755 }
 }
 
-/// The placeholder in `argv` for the directory of [`Command::files`].
+/// The placeholder for the directory of [`Command::files`], in `argv` or at the start of a variable's value.
 pub const FILES: &str = "{files}";
 
 /// The file in [`FILES`] with the valid host keys, for programs that open SSH connections themselves.

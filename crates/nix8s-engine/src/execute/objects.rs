@@ -420,7 +420,7 @@ async fn apply_over_live(
     }
     let mut object = wanted.merge_with_live(live);
     if let Some(version) = live.and_then(find_version)
-        && (!wanted.ignored.is_empty() || object != wanted.merge_with_live(None))
+        && (release_fields::may_lose_writes(wanted) || object != wanted.merge_with_live(None))
     {
         object["metadata"]["resourceVersion"] = version.clone();
     }

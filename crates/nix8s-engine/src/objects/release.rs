@@ -50,6 +50,7 @@ pub async fn open_helm(world: &World, release: &ReleaseId) -> Result<Helm, Strin
         version,
         kubeconfig,
         server: world.ports.kube.objects().find_fallback_server(),
+        uses_proxy: false,
         release: release.clone(),
     })
 }

@@ -8,7 +8,9 @@ use nix8s_core::objects::ObjectId;
 use nix8s_core::objects::ObjectKind;
 use nix8s_core::objects::Scope;
 use nix8s_core::objects::digest_owned_fields;
+use nix8s_core::value::redacted::Redacted;
 use serde_json::Value;
+use tokio::task::JoinSet;
 
 use super::KubeError;
 
@@ -57,6 +59,11 @@ pub trait Objects: Send + Sync {
         None
     }
 
+    /// Opens a proxy through which Helm reaches the API server, but cannot overwrite what controllers write to the shared objects.
+    async fn open_proxy(&self, _shared: Vec<SharedObject>) -> Result<Proxy, KubeError> {
+        Err(KubeError::NotReached { why: "other programs cannot reach a simulated cluster".to_owned() })
+    }
+
     /// The current state of an object, if it exists.
     async fn get(&self, id: &ObjectId) -> Result<Option<Value>, KubeError>;
 
@@ -69,6 +76,25 @@ pub trait Objects: Send + Sync {
     /// Deletes an object if it still has this uid; a missing object is not an error. The object's dependents are deleted
     /// afterwards.
     async fn delete(&self, id: &ObjectId, uid: &str) -> Result<(), KubeError>;
+}
+
+/// An object that both Helm and a controller write to.
+pub struct SharedObject {
+    /// The object's identity.
+    pub id: ObjectId,
+    /// Decides what is written.
+    pub fit: Box<FitToLive>,
+}
+
+/// Takes an object as Helm would write it and the live object, and returns the object to write.
+pub type FitToLive = dyn Fn(Value, &Value) -> Value + Send + Sync;
+
+/// A proxy to the API server, which runs until this value is dropped.
+pub struct Proxy {
+    /// The only kubeconfig that the proxy accepts.
+    pub kubeconfig: Redacted,
+    /// The tasks that serve the requests.
+    pub tasks: JoinSet<()>,
 }
 
 /// How an object is applied.

@@ -255,6 +255,10 @@ impl RunningProcess {
             Some(files) => word.replace(FILES, &files.root().display().to_string()),
             None => word.clone(),
         };
+        let environment = command
+            .environment
+            .iter()
+            .map(|(name, value)| (name, if value.starts_with(FILES) { put(value) } else { value.clone() }));
         let home = std::env::var("HOME").unwrap_or_default();
         let argv: Vec<String> =
             command.argv.iter().map(put).map(|word| expand_home(command, word, &home)).collect();
@@ -279,7 +283,7 @@ impl RunningProcess {
         }
         child
             .args(arguments)
-            .envs(&command.environment)
+            .envs(environment)
             .current_dir(directory)
             .stdin(stdin)
             .stdout(output(STDOUT)?)

@@ -47,6 +47,8 @@ pub struct Helm {
     pub kubeconfig: Redacted,
     /// The API server to use instead of the server in the kubeconfig.
     pub server: Option<String>,
+    /// Whether the server is a temporary proxy.
+    pub uses_proxy: bool,
     /// The release.
     pub release: ReleaseId,
 }
@@ -146,6 +148,10 @@ impl Helm {
         let settings = [("HELM_KUBEAPISERVER", server), ("NO_PROXY", "*"), ("HELM_DEBUG", "false")];
         let variables = OVERRIDES.map(|name| (name, "")).into_iter().chain(settings);
         command.environment.extend(variables.map(|(name, value)| (name.to_owned(), value.to_owned())));
+        if self.uses_proxy {
+            // Helm caches the API's kinds by the server's port, which a later proxy to another cluster may get.
+            command.environment.insert("KUBECACHEDIR".to_owned(), format!("{FILES}/cache"));
+        }
         command
     }
 }

@@ -93,7 +93,7 @@ pub async fn change_release(
             current.clone().replace_manifest(release.deployed.iter().map(|wanted| &wanted.object));
         return shortened.save(world).await.map(|()| None).map_err(explain_history_error);
     }
-    let deployment = ReleaseDeployment {
+    let mut deployment = ReleaseDeployment {
         world,
         set,
         release,
@@ -110,22 +110,18 @@ pub async fn change_release(
         planned.changes.iter().filter(|change| is_prerequisite(&change.object)).cloned().collect();
     apply.apply_and_record(&prerequisites, &mut kept, hold).await?;
     let manifest = deployment.prepare_objects().await?;
+    let proxy = keep_controller_writes(world, &manifest, &mut deployment.helm).await?;
     let command = deployment.build_command(&manifest).await?;
     deployment.delete_immutable_objects().await?;
-    let helm = Box::pin(deployment.run_helm(&command, hold));
-    let (result, lost_write) = keep_controller_writes(world, &manifest, helm).await;
-    let result = match result {
+    let result = Box::pin(deployment.run_helm(&command, hold)).await;
+    drop(proxy);
+    match result {
         Ok(()) => {
             deployment.record_objects(&manifest, &mut kept).await?;
             let wait = planned.wait.filter(|_| *planned.method != ApplyMethod::Adopt);
             settle_or_roll_back(apply, wait, kept, hold).await
         }
         Err(why) => Err(fail_release(apply, kept, why).await),
-    };
-    match (result, lost_write) {
-        (result, None) => result,
-        (Ok(_), Some(lost)) => Err(permanent(lost)),
-        (Err(failure), Some(lost)) => Err(permanent(format!("{}. {lost}", failure.message))),
     }
 }
 

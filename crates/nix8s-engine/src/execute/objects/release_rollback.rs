@@ -113,10 +113,6 @@ async fn refit_manifest(
         earlier.ignored.extend(live.iter().flat_map(|live| list_controlled_keys(live, live)));
         *object = fit_for_helm(&earlier, live.as_ref());
         earlier.object.clone_from(object);
-        release.mark_object(&mut earlier.object);
-        if let Some(namespace) = &wanted.id.namespace {
-            earlier.object["metadata"]["namespace"] = namespace.as_str().into();
-        }
         fitted.push(earlier);
     }
     Ok(fitted)
@@ -141,7 +137,7 @@ async fn roll_back(apply: &SetApplier<'_>, mut kept: Inventory) -> Result<Option
     else {
         return Ok(None);
     };
-    let helm = open_helm(world, &id).await.map_err(transient)?;
+    let mut helm = open_helm(world, &id).await.map_err(transient)?;
     let (mut manifest, upgraded) =
         (index_objects(&target, &id.namespace)?, index_objects(&failed, &id.namespace)?);
     // A volume claim cannot shrink, and an older schema would cut fields out of custom resources.
@@ -160,6 +156,7 @@ async fn roll_back(apply: &SetApplier<'_>, mut kept: Inventory) -> Result<Option
     save_inventory(world, &set.name, &kept).await?;
     let stored = manifest.clone();
     let fitted = refit_manifest(apply, &id, &mut manifest).await.map_err(explain)?;
+    let _proxy = keep_controller_writes(world, &fitted, &mut helm).await?;
     if !is_whole || manifest != stored {
         target.replace_manifest(manifest.values()).save(world).await.map_err(explain)?;
     }
@@ -186,8 +183,7 @@ async fn roll_back(apply: &SetApplier<'_>, mut kept: Inventory) -> Result<Option
             delete_for_replacement(world, id, &live).await?;
         }
     }
-    let command = helm.roll_back(fallback.revision);
-    let (output, lost_write) = keep_controller_writes(world, &fitted, Box::pin(world.exec(&command))).await;
+    let output = world.exec(&helm.roll_back(fallback.revision)).await;
     let output = output.map_err(|error| transient(error.to_string()))?;
     if output.status != 0 {
         return Err(transient(extract_error(&set.redact_message(&output.stderr))));
@@ -196,5 +192,5 @@ async fn roll_back(apply: &SetApplier<'_>, mut kept: Inventory) -> Result<Option
 
     kept.release.iter_mut().for_each(|log| log.fallback = None);
     save_inventory(world, &set.name, &kept).await?;
-    lost_write.map_or(Ok(Some(fallback.revision)), |lost| Err(permanent(lost)))
+    Ok(Some(fallback.revision))
 }

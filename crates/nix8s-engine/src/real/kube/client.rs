@@ -35,6 +35,15 @@ pub enum ClientError {
 /// # Errors
 /// When the kubeconfig cannot be read, or refers to other files, to programs, or to an unverified connection.
 pub async fn from_kubeconfig(text: &[u8], elsewhere: Option<&str>) -> Result<Client, ClientError> {
+    build_client(text, elsewhere, Some(READ_TIMEOUT)).await
+}
+
+/// Like [`from_kubeconfig`], with another time limit for answers.
+pub async fn build_client(
+    text: &[u8],
+    elsewhere: Option<&str>,
+    read_timeout: Option<Duration>,
+) -> Result<Client, ClientError> {
     let wrong =
         |why: &dyn std::error::Error| ClientError::NotAKubeconfig(super::failure::format_error_chain(why));
     let text = std::str::from_utf8(text).map_err(|why| wrong(&why))?;
@@ -62,7 +71,7 @@ pub async fn from_kubeconfig(text: &[u8], elsewhere: Option<&str>) -> Result<Cli
         config.cluster_url = server.parse().map_err(|why| wrong(&why))?;
     }
     config.connect_timeout = Some(CONNECT_TIMEOUT);
-    config.read_timeout = Some(READ_TIMEOUT);
+    config.read_timeout = read_timeout;
     // $HTTPS_PROXY is for the internet; machines are contacted directly, as over SSH.
     config.proxy_url = None;
     // Otherwise the client would immediately retry an eviction that a budget refuses.

@@ -12,6 +12,7 @@ mod node;
 mod objects;
 mod owner;
 mod pod;
+mod proxy;
 mod secrets;
 #[cfg(test)]
 mod tests;

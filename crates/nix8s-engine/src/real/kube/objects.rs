@@ -25,10 +25,15 @@ use serde_json::Value;
 use serde_json::json;
 
 use super::PAGE_SIZE;
+use super::client::build_client;
 use super::failure;
+use super::proxy;
 use crate::port::ApplyOptions;
 use crate::port::KubeError;
 use crate::port::Objects;
+use crate::port::objects::Proxy;
+use crate::port::objects::SharedObject;
+use crate::state::layout::KUBECONFIG;
 
 /// The API resource of a kind, and whether it has namespaces.
 pub type ServedKind = (ApiResource, Scope);
@@ -142,6 +147,16 @@ impl Objects for super::Api {
 
     fn find_fallback_server(&self) -> Option<String> {
         self.kept.lock().unwrap_or_else(PoisonError::into_inner).as_ref()?.server.clone()
+    }
+
+    async fn open_proxy(&self, shared: Vec<SharedObject>) -> Result<Proxy, KubeError> {
+        let open = async {
+            let kubeconfig = self.store.read(KUBECONFIG)?.unwrap_or_default();
+            // The watch of a hook can be silent for minutes.
+            let client = build_client(&kubeconfig, self.find_fallback_server().as_deref(), None).await?;
+            proxy::open_proxy(client, shared).await
+        };
+        open.await.map_err(|why| KubeError::NotReached { why: failure::format_error_chain(&*why) })
     }
 
     async fn get(&self, id: &ObjectId) -> Result<Option<Value>, KubeError> {

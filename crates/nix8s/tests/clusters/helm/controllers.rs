@@ -6,14 +6,22 @@ use super::apply_with_code;
 use super::configure_charts;
 use super::write_chart;
 use crate::background::Apply;
+use crate::real::Server;
 use crate::real::eventually;
 use crate::real::sh;
+use crate::real::write;
 
 /// The hook is never scheduled, so it lasts until the test ends it.
 const SHARED: &str = r#"
-{ apiVersion: v1, kind: ConfigMap, metadata: { name: shared }, data: { colour: blue, hook: "{{ .Values.hook }}" } }
+{ apiVersion: v1, kind: ConfigMap, metadata: { name: shared }, data: { colour: blue, gone: soon, hook: "{{ .Values.hook }}" } }
 ---
 { apiVersion: v1, kind: Secret, metadata: { name: shared }, data: { pre-upgrade: "", post-upgrade: "" } }
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata: { name: shared }
+# The API server replaces this list as a whole.
+rules: [{ apiGroups: [""], resources: [pods], resourceNames: [n0], verbs: [{{ .Values.hook }}] }]
 ---
 apiVersion: v1
 kind: Pod
@@ -21,12 +29,19 @@ metadata: { name: {{ .Values.hook }}, annotations: { helm.sh/hook: {{ .Values.ho
 spec: { schedulerName: none, restartPolicy: Never, containers: [{ name: web, image: "lab/web:1" }] }
 "#;
 
-/// Prints how often a Secret has been read.
-const COUNT_READS: &str = r#"kubectl get --raw /metrics | awk '/^apiserver_request_total.*code="200".*resource="secrets".*verb="GET"/ { n += $2 } END { print n }'"#;
+/// Counts in an ignored field until `~/stop` exists. Each write demands the previous number, so any overwritten number ends the script.
+const COUNT: &str = r#"
+n=0
+until [ -e ~/stop ]; do
+  kubectl patch role/shared -n shared --field-manager=counter --type=json -p "[
+    { op: test, path: /rules/0/resourceNames, value: [n$n] }, { op: replace, path: /rules/0/resourceNames, value: [n$((n + 1))] }]" >/dev/null || exit
+  n=$((n + 1))
+done
+echo n$n"#;
 
 pub fn keep_what_is_written_during_hooks(lab: &Lab) {
     let configure = |hook: &str| {
-        let ignored = "ignoreFields: [{ kind: ConfigMap, paths: [data.colour] }]";
+        let ignored = "ignoreFields: [{ kind: ConfigMap, paths: [data.colour, data.gone] }, { kind: Role, paths: ['rules[0].resourceNames'] }]";
         configure_charts(
             lab,
             &["shared"],
@@ -40,11 +55,8 @@ pub fn keep_what_is_written_during_hooks(lab: &Lab) {
         configure(hook);
         let running = Apply::begin(lab);
         eventually(lab, &format!("kubectl get pod/{hook} -n shared"));
-        patch("configmap/shared", &format!("data: {{ colour: {colour} }}"));
+        patch("configmap/shared", &format!("data: {{ colour: {colour}, gone: null }}"));
         patch("secret/shared", &format!("stringData: {{ pre-upgrade: {colour}, {hook}: {colour} }}"));
-        if hook == "pre-upgrade" {
-            eventually(lab, &format!("test $({COUNT_READS}) -gt $(({} + 6))", sh(lab, COUNT_READS)));
-        }
         patch(&format!("pod/{hook} --subresource=status"), &format!("status: {{ phase: {phase} }}"));
         running
     };
@@ -58,15 +70,23 @@ pub fn keep_what_is_written_during_hooks(lab: &Lab) {
     configure("test");
     apply_with_code(lab, 0);
 
+    write(lab, "count.sh", COUNT);
+    let _counter = Server::start(lab, "bash -c 'bash ~/flake/count.sh >~/count 2>&1'");
     upgrade("pre-upgrade", "green", "Succeeded").succeeds();
     assert_eq!(read(), "green,pre-upgrade,,green");
     upgrade("post-upgrade", "red", "Failed").exits_with(1);
     assert_eq!(read(), "red,pre-upgrade,red,red", "only the chart's own field is rolled back");
+    let count = eventually(lab, "touch ~/stop; grep . ~/count");
+    let rule =
+        "kubectl get role/shared -n shared -o jsonpath='{.rules[0].resourceNames[0]} {.rules[0].verbs[0]}'";
+    assert_eq!(sh(lab, rule), format!("{count} pre-upgrade"));
 
     configure("test");
     apply_with_code(lab, 0);
     assert_eq!(read(), "red,test,red,red");
     patch("secret/shared", "stringData: { pre-upgrade: rotated }");
+    // Helm 3 does not share the rotated key, so only this drift makes nix8s look at the chart.
+    sh(lab, "kubectl patch configmap/shared -n shared -p 'data: { hook: edited }'");
     // Without a rendering, nix8s knows neither the chart's CRDs nor its generated values.
     sh(lab, "mkdir ~/broken; ln -s /bin/false ~/broken/helm; ! PATH=~/broken:$PATH nix8s apply --yes");
     apply_with_code(lab, 0);
