@@ -18,13 +18,15 @@ use nix8s_core::tool::directory_mode;
 use rustix::fs::FlockOperation;
 use rustix::fs::flock;
 
+use crate::state::file::LockedFile;
+
 /// A directory below the runtime directory, with mode 0700, which is removed when this is dropped.
 #[derive(Debug)]
 pub struct PrivateDir {
     directory: PathBuf,
     root: PathBuf,
     /// The lock on the directory. Any nix8s process may remove an unlocked directory.
-    _held: Open,
+    _held: LockedFile,
 }
 
 impl PrivateDir {
@@ -33,7 +35,10 @@ impl PrivateDir {
     /// # Errors
     /// When the runtime directory cannot be written.
     pub fn new() -> io::Result<Self> {
-        let above = find_runtime_directory();
+        Self::create_in(&find_runtime_directory())
+    }
+
+    fn create_in(above: &Path) -> io::Result<Self> {
         for at in 0_u32.. {
             let directory = above.join(format!("{NAME_PREFIX}{}-{at}", std::process::id()));
             match DirBuilder::new().mode(0o700).create(&directory) {
@@ -98,18 +103,22 @@ fn find_runtime_directory() -> PathBuf {
 }
 
 /// Locks a directory that is not locked, and that still exists.
-fn try_lock_directory(directory: &Path) -> Option<Open> {
-    let open = Open::open(directory).ok()?;
-    flock(&open, FlockOperation::NonBlockingLockExclusive).ok()?;
-    let (managed, there) = (open.metadata().ok()?, fs::symlink_metadata(directory).ok()?);
+fn try_lock_directory(directory: &Path) -> Option<LockedFile> {
+    let open = LockedFile(Open::open(directory).ok()?);
+    flock(&open.0, FlockOperation::NonBlockingLockExclusive).ok()?;
+    let (managed, there) = (open.0.metadata().ok()?, fs::symlink_metadata(directory).ok()?);
     (managed.ino() == there.ino() && managed.dev() == there.dev()).then_some(open)
 }
 
 /// Removes the directories of this user's processes that were killed, with the secrets in them.
 pub fn remove_abandoned_directories() {
+    remove_abandoned_directories_in(&find_runtime_directory());
+}
+
+fn remove_abandoned_directories_in(above: &Path) {
     let is_number = |text: &str| !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit());
     // A directory that cannot be read or removed is still private.
-    for entry in fs::read_dir(find_runtime_directory()).into_iter().flatten().flatten() {
+    for entry in fs::read_dir(above).into_iter().flatten().flatten() {
         let name = entry.file_name();
         let numbers = name.to_str().and_then(|name| name.strip_prefix(NAME_PREFIX)?.split_once('-'));
         let is_one = numbers.is_some_and(|(process, at)| is_number(process) && is_number(at));
@@ -162,20 +171,22 @@ mod tests {
 
     #[test]
     fn only_directories_of_killed_processes_are_removed() {
-        let left = find_runtime_directory().join(format!("{NAME_PREFIX}{}-4000000000", std::process::id()));
-        let shared = find_runtime_directory().join(format!("{NAME_PREFIX}{}", std::process::id()));
+        // Other tests clean up the real runtime directory at any time.
+        let above = tempfile::tempdir().unwrap();
+        let [left, shared] = ["1-40", "1"].map(|name| above.path().join(format!("{NAME_PREFIX}{name}")));
         for directory in [&left, &shared] {
             DirBuilder::new().mode(0o700).create(directory).unwrap();
             fs::write(directory.join("key"), "secret").unwrap();
         }
-        let mine = PrivateDir::new().unwrap();
+        let mine = PrivateDir::create_in(above.path()).unwrap();
         let held = try_lock_directory(&left).unwrap();
-        remove_abandoned_directories();
+        remove_abandoned_directories_in(above.path());
         assert!(left.exists() && mine.path().exists());
+        // A child process that another thread is starting has such a copy.
+        let _inherited = held.0.try_clone().unwrap();
         drop(held);
-        remove_abandoned_directories();
+        remove_abandoned_directories_in(above.path());
         assert!(!left.exists() && shared.exists() && mine.path().exists());
-        fs::remove_dir_all(shared).unwrap();
     }
 
     /// nixos-anywhere keeps the modes of directories, so `/` of the machine would be accessible to root only.
