@@ -6,10 +6,10 @@ use nix8s_lab::Lab;
 
 use crate::authorities::ROTATE;
 use crate::real::command;
+use crate::real::eventually;
 use crate::real::install;
 use crate::real::is_well;
 use crate::real::nix8s;
-use crate::real::pods_reach_each_other;
 use crate::recovery::comes_back_from_a_backup;
 use crate::recovery::comes_back_from_one_member;
 
@@ -24,6 +24,16 @@ fn with_k0s(hosts: &[&str]) -> Option<Lab> {
     Some(lab)
 }
 
+/// The check needs `kubectl exec`, and k0s approves the serving certificate of only one kubelet every ten seconds
+/// (k0s, pkg/component/controller/csrapprover.go).
+#[track_caller]
+fn assert_pods_reach_each_other(lab: &Lab, nodes: &[&str]) {
+    for node in nodes {
+        eventually(lab, &format!("kubectl get --raw /api/v1/nodes/{node}/proxy/healthz"));
+    }
+    crate::real::pods_reach_each_other(lab, nodes.len());
+}
+
 #[test]
 #[ignore = "needs k0s: development/lab.md"]
 fn three_control_planes_and_a_worker_of_k0s() {
@@ -31,7 +41,7 @@ fn three_control_planes_and_a_worker_of_k0s() {
     install(&lab, Distribution::K0s);
     let nodes = ["prod-cp1", "prod-cp2", "prod-cp3", "prod-w1"];
     is_well(&lab, &nodes, &Distribution::K0s.node_version(FIRST));
-    pods_reach_each_other(&lab, nodes.len());
+    assert_pods_reach_each_other(&lab, &nodes);
     comes_back_from_a_backup(&lab, &nodes, Distribution::K0s);
     comes_back_from_one_member(&lab, &nodes, Distribution::K0s);
 }
@@ -79,6 +89,6 @@ fn no_machine_is_left_behind_when_authorities_of_k0s_are_replaced() {
     println!("{}", nix8s(&lab, &ROTATE, 0));
     is_well(&lab, &NODES, &Distribution::K0s.node_version(FIRST));
     assert_eq!(lab.host("cp3").sh("cat /var/lib/k0s/pki/ca.crt"), new);
-    pods_reach_each_other(&lab, NODES.len());
+    assert_pods_reach_each_other(&lab, &NODES);
     assert!(nix8s(&lab, &["certs", "rotate", "prod", "--finish"], 0).contains("nothing to finish"));
 }
