@@ -6,6 +6,7 @@ use nix8s_lab::Distribution;
 use nix8s_lab::FIRST;
 use nix8s_lab::Lab;
 
+use crate::real::DISABLE_LEADER_ELECTION;
 use crate::real::install;
 use crate::real::set;
 use crate::real::sh;
@@ -70,7 +71,9 @@ fn many_objects_are_applied_next_to_other_tools() {
         return;
     }
     std::fs::copy(nix8s_lab::build_flux_applier().unwrap(), lab.home().join("flux")).unwrap();
-    lab.write_k3s_cluster(&[]);
+    // Helm creates and deletes all objects of one kind at the same time.
+    let activation = format!(r#""activation": {}"#, serde_json::json!(DISABLE_LEADER_ELECTION));
+    lab.write_k3s_cluster(&[("cp1", &activation)]);
     install(&lab, Distribution::K3s);
     write(&lab, "../maps/Chart.yaml", "apiVersion: v2\nname: maps\nversion: 1.0.0\n");
     set(&lab, "manifests", "{ resources: { maps: { dir: ~/maps/templates } } }");

@@ -114,6 +114,11 @@ pub fn kubectl(lab: &Lab, args: &[&str]) -> String {
     String::from_utf8_lossy(&output.stdout).into_owned()
 }
 
+/// An activation script for a single k3s server that is emulated or overloaded. k3s exits if one of its components needs more than
+/// ten seconds to renew its lease.
+pub const DISABLE_LEADER_ELECTION: &str = "mkdir -p /var/lib/nix8s/k3s.yaml.d
+    printf 'kube-%s-arg+: [leader-elect=false]\\n' controller-manager cloud-controller-manager scheduler > /var/lib/nix8s/k3s.yaml.d/slow.yaml";
+
 /// Changes the configuration.
 pub fn edit(lab: &Lab, change: impl FnOnce(String) -> String) {
     let path = lab.home().join("flake/nix8s.yaml");
