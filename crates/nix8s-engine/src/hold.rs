@@ -20,6 +20,7 @@ use nix8s_core::state::roster::Roster;
 use nix8s_core::state::roster::Standing;
 use nix8s_core::tool::on_node::system::parse_system;
 use nix8s_core::tool::on_node::system::read_description;
+use nix8s_core::tool::on_node::system::test_secrets_encryption;
 
 use crate::observe;
 use crate::world::World;
@@ -40,6 +41,9 @@ pub enum HoldError {
         /// The machine's version in the earlier run.
         earlier: Box<Version>,
     },
+    /// The system is from before `secrets.encryptionAtRest`.
+    #[error("the Secrets have been encrypted since then, and the earlier system of {0} could not read them")]
+    LacksEncryption(MachineName),
     /// The system's description could not be read, so its Kubernetes version is unknown.
     #[error("the earlier system of {0} could not be read: {1}")]
     Unreadable(MachineName, String),
@@ -113,6 +117,7 @@ async fn read_earlier_system(
         Ok(output) => return Err(HoldError::Unreadable(name, output.stderr.trim().to_owned())),
         Err(error) => return Err(HoldError::Unreadable(name, error.to_string())),
     };
+    ensure_system_reads_secrets(world, machine, probe, path).await?;
     // kubeadm upgrades the static pods before the system.
     let runs =
         probe.running.as_ref().and_then(|running| running.version.as_ref()).max(probe.components.as_ref());
@@ -126,4 +131,26 @@ async fn read_earlier_system(
         }
         _ => Ok(system),
     }
+}
+
+/// The event log does not show that another computer has encrypted the Secrets. A control plane would refuse the switch, but only
+/// after the workers were rolled back.
+async fn ensure_system_reads_secrets(
+    world: &World,
+    machine: &Machine,
+    probe: &Probe,
+    earlier: &StorePath,
+) -> Result<(), HoldError> {
+    let is_encrypted = probe.datastore && probe.secrets_key.as_ref().is_some_and(|key| key.is_active);
+    let Some(running) = probe.running.as_ref().filter(|_| is_encrypted) else { return Ok(()) };
+    let has_setting =
+        async |system: &StorePath| match world.exec(&test_secrets_encryption(machine, system)).await {
+            Ok(output) => Ok(output.status == 0),
+            Err(error) => Err(HoldError::Unreadable(machine.name.clone(), error.to_string())),
+        };
+    // A flake with its own Kubernetes may encrypt Secrets without the setting.
+    if !has_setting(earlier).await? && has_setting(&running.path).await? {
+        return Err(HoldError::LacksEncryption(machine.name.clone()));
+    }
+    Ok(())
 }

@@ -29,6 +29,7 @@ use nix8s_core::tool::on_node::MEMBERSHIP_FILE;
 use nix8s_core::tool::on_node::NOT_CONFIRMED;
 use nix8s_core::tool::on_node::NodeRequest;
 use nix8s_core::tool::on_node::system::DESCRIPTION;
+use nix8s_core::tool::on_node::system::ENCRYPTION_PATTERN;
 use nix8s_engine::port::ExecError;
 
 use super::SimExec;
@@ -84,6 +85,14 @@ impl SimExec {
                 let system = StorePath::new(path.trim_end_matches(DESCRIPTION));
                 self.run_effect(&to, (0, 1), |w, _| {
                     succeed_with(serde_json::to_string(&w.systems[&system].system).expect("plain data"))
+                })
+                .await
+            }
+            ["grep", _, ENCRYPTION_PATTERN, _, path] => {
+                let system = StorePath::new(path.trim_end_matches(DESCRIPTION));
+                self.run_effect(&to, (0, 1), |w, _| match w.systems[&system].lacks_encryption {
+                    true => fail_with(1, ""),
+                    false => succeed_with(""),
                 })
                 .await
             }

@@ -26,6 +26,8 @@ use crate::error::ErrorKind;
 use crate::operations::task::LockedCluster;
 use crate::report::status::format_date;
 
+const LASTING_CHANGE_HINT: &str = "Undo the other changes in the configuration, and run `nix8s apply`.";
+
 /// The whole event log.
 pub fn read_all_events(state: &StateDir) -> Result<Vec<Event>, CliError> {
     state
@@ -66,8 +68,7 @@ pub fn choose_hold(cx: &Cx<'_>, locked: &LockedCluster, number: Option<u32>) -> 
     })?;
     if let Some(change) = find_lasting_change(&events, run) {
         let message = format!("could not roll back to run {}: {change} since then", run.number);
-        return Err(CliError::new(ErrorKind::Rule, message)
-            .hint("Undo the other changes in the configuration, and run `nix8s apply`."));
+        return Err(CliError::new(ErrorKind::Rule, message).hint(LASTING_CHANGE_HINT));
     }
     if let Some(machine) = find_reenrolled_machine(&events, run) {
         let message = format!(
@@ -124,6 +125,7 @@ fn explain_refusal(run: &EarlierRun, error: &HoldError) -> CliError {
             ErrorKind::Rule,
             "A rollback never changes the Kubernetes version. To undo an upgrade, restore a backup with `nix8s restore`.",
         ),
+        HoldError::LacksEncryption(_) => (ErrorKind::Rule, LASTING_CHANGE_HINT),
         HoldError::SystemIsGone(_) => {
             (ErrorKind::MachineFailed, "Restore the earlier configuration, and run `nix8s apply`.")
         }

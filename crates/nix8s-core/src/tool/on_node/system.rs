@@ -21,6 +21,16 @@ pub fn read_description(machine: &Machine, system: &StorePath) -> Command {
     Command::on_machine(machine, ["cat".to_owned(), format!("{system}{DESCRIPTION}")], SHORT_TIMEOUT)
 }
 
+/// Succeeds if a system on the machine has `secrets.encryptionAtRest`. Older systems show that only in the unit of k3s.
+pub fn test_secrets_encryption(machine: &Machine, system: &StorePath) -> Command {
+    let (unit, description) =
+        (format!("{system}/etc/systemd/system/k3s.service"), format!("{system}{DESCRIPTION}"));
+    Command::on_machine(machine, ["grep", "-qsE", ENCRYPTION_PATTERN, &unit, &description], SHORT_TIMEOUT)
+}
+
+/// What [`test_secrets_encryption`] searches for.
+pub const ENCRYPTION_PATTERN: &str = r"secrets\.encryptionAtRest|--secrets-encryption";
+
 /// Parses a description. Without a valid description, every part of the system counts as different from other systems.
 pub fn parse_system(path: StorePath, description: &str) -> System {
     #[derive(Default, Deserialize)]
