@@ -228,7 +228,9 @@ impl World {
         let is_left = |host: &&Host| {
             let has_answered = check.answered.get(&host.name).is_some_and(|at| *at >= check.run_since);
             let runs = host.kube.active && host.kube.datastore.is_none() && host.is_reachable(self.now);
-            runs && has_answered && is_its(host) && !check.trouble.contains_key(&host.name)
+            // A machine with another mainboard may be a clone, so a shutdown leaves it running and reports it.
+            let is_recognised = is_its(host) && !host.uuid.starts_with("board-");
+            runs && has_answered && is_recognised && !check.trouble.contains_key(&host.name)
         };
         let worker = self.hosts.values().find(is_left).map(|host| host.name.clone());
         if let Some(worker) = worker.filter(|_| holds) {
