@@ -266,6 +266,8 @@ pub(super) const MESSAGES: &[ErrorMessage] = &[
     permanent("must not run as the root user", "run nix8s as a regular user: Lima does not run as root"),
     permanent("UNIX_PATH_MAX", "give the machine a shorter `name`, or set $LIMA_HOME to a shorter path"),
     transient("already in use", "another program is using this port"),
+    // Lima 2.0.3 prints only a Go stack trace if QEMU refuses to start.
+    transient("host agent process has exited", "look for the cause in ~/.lima/MACHINE/ha.stderr.log"),
 ];
 
 #[cfg(test)]
