@@ -63,7 +63,8 @@ impl Lab {
             "chown -R 1000:1000 \"$HOME\"; exec setpriv --reuid=1000 --regid=1000 --clear-groups \"$@\"";
         let mut user = Command::new("sh");
         user.args(["-c", ENTER, "user"]).arg(command.get_program()).args(command.get_args());
-        user.env("QEMU_SYSTEM_X86_64", "qemu-system-x86_64 -machine q35,accel=tcg,vmport=off -cpu max");
+        // Without KVM, Lima adds `-accel` itself, which QEMU refuses next to `-machine accel=`.
+        user.env("QEMU_SYSTEM_X86_64", "qemu-system-x86_64 -machine q35,vmport=off -accel tcg -cpu max");
         for (name, value) in command.get_envs() {
             if let Some(value) = value {
                 user.env(name, value);
