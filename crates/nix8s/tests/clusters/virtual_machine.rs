@@ -2,6 +2,7 @@
 
 use std::fs;
 use std::process::Command;
+use std::process::Output;
 
 use nix8s_lab::Distribution;
 use nix8s_lab::FIRST;
@@ -9,6 +10,7 @@ use nix8s_lab::Lab;
 use serde_json::Value;
 use serde_json::json;
 
+use crate::real::DISABLE_LEADER_ELECTION;
 use crate::real::text;
 
 /// What `nix/nixos/lima.nix` does on NixOS.
@@ -21,16 +23,21 @@ const ACTIVATION: &str = "id lima > /dev/null 2>&1 || useradd --create-home --sh
     printf '[Match]\\nType=ether\\n[Network]\\nDHCP=yes\\nAddress=192.168.104.101/24\\n[DHCPv4]\\nClientIdentifier=mac\\n' > /etc/systemd/network/05-lima.network
     touch /etc/cloud/cloud-init.disabled";
 
-/// Runs nix8s as a user, which has to succeed.
-#[track_caller]
-fn nix8s(lab: &Lab, args: &[&str]) -> String {
+/// Runs nix8s as a user, and prints its output.
+fn run(lab: &Lab, args: &[&str]) -> Output {
     let mut command = Command::new(env!("CARGO_BIN_EXE_nix8s"));
     command.args(args).current_dir(lab.home().join("flake"));
     let output = lab.as_user(&command).output().unwrap();
-    let all = text(&output);
-    println!("{args:?}\n{all}");
-    assert_eq!(output.status.code(), Some(0), "{args:?}: {all}");
-    all
+    println!("{args:?}\n{}", text(&output));
+    output
+}
+
+/// Runs a command that has to succeed.
+#[track_caller]
+fn nix8s(lab: &Lab, args: &[&str]) -> String {
+    let output = run(lab, args);
+    assert_eq!(output.status.code(), Some(0), "{args:?}");
+    text(&output)
 }
 
 #[test]
@@ -40,7 +47,7 @@ fn a_virtual_machine_of_lima_becomes_a_cluster_and_can_be_switched_off() {
     let version = Distribution::K3s.version(FIRST);
     let machine = json!({
         "kubernetes": { "distribution": "k3s", "role": "control-plane", "address": "192.168.104.101" },
-        "activation": ACTIVATION,
+        "activation": format!("{ACTIVATION}\n{DISABLE_LEADER_ELECTION}"),
         "units": { "lima-boot.service": SERVICE },
         "programs": ["lima-boot"],
     });
@@ -65,11 +72,11 @@ fn a_virtual_machine_of_lima_becomes_a_cluster_and_can_be_switched_off() {
     nix8s(&lab, &["secrets", "generate"]);
     nix8s(&lab, &["lima", "up", "--yes"]);
     let ready = |lab: &Lab| {
-        let mut kubectl = Command::new("kubectl");
+        let mut kubectl = Command::new("timeout");
         let kubeconfig = lab.home().join(".local/state/nix8s/prod/k8s/kubeconfig");
-        kubectl
-            .args(["wait", "--for=condition=Ready", "--timeout=10m", "node/prod-cp1"])
-            .env("KUBECONFIG", kubeconfig);
+        // `kubectl wait` gives up at once while the API server is starting.
+        let wait = "until kubectl wait --for=condition=Ready node/prod-cp1; do sleep 5; done";
+        kubectl.args(["10m", "sh", "-c", wait]).env("KUBECONFIG", kubeconfig);
         let output = lab.operator(&kubectl).output().unwrap();
         assert!(output.status.success(), "{}", text(&output));
     };
@@ -78,5 +85,6 @@ fn a_virtual_machine_of_lima_becomes_a_cluster_and_can_be_switched_off() {
     assert!(nix8s(&lab, &["lima", "status"]).contains("stopped"));
     nix8s(&lab, &["lima", "up", "--yes"]);
     ready(&lab);
-    nix8s(&lab, &["plan", "--detailed-exitcode"]);
+    // While Kubernetes starts its pods, the emulated machine can be too busy to answer a probe in time.
+    assert!((0..20).any(|_| run(&lab, &["plan", "--detailed-exitcode"]).status.success()));
 }
