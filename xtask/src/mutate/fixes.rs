@@ -129,10 +129,11 @@ fn build_mutants() -> io::Result<PathBuf> {
         }
     }
     // Settings of their own keep the mutated crates apart from those of a release, with which they share the dependencies.
-    let settings = super::OPTIMISED.iter().flat_map(|package| {
-        ["opt-level=1", "codegen-units=255", "incremental=true"]
-            .map(|setting| format!("--config=profile.release.package.{package}.{setting}"))
-    });
+    let settings =
+        super::OPTIMISED.iter().chain(&["nix8s", "nix8s-boot", "nix8s-node"]).flat_map(|package| {
+            ["opt-level=1", "codegen-units=255", "incremental=true"]
+                .map(|setting| format!("--config=profile.release.package.{package}.{setting}"))
+        });
     let mut cargo = prepare_cargo();
     cargo.args(settings).args([
         "build",
