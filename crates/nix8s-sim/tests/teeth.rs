@@ -24,7 +24,7 @@ const SEEDS_MAX: u64 = 3000;
 /// The seeds at which the search begins, for rules that few lives need. When the simulation changes, the search goes on
 /// from there; the test prints the seed that it found.
 const FIRST_SEEDS: &[(u8, u64)] =
-    &[(1, 1545), (2, 19), (4, 13), (6, 87), (7, 53), (14, 18), (16, 30), (18, 129), (20, 101)];
+    &[(1, 1545), (2, 20), (4, 19), (6, 87), (7, 97), (14, 25), (16, 97), (18, 347), (20, 101)];
 
 /// The rules that only procedures can break.
 const PROCEDURE_RULES: &[u8] = &[20, 21, 22];
