@@ -18,9 +18,10 @@ use nix8s_core::state::observed::Probe;
 use nix8s_core::state::observed::System;
 use nix8s_core::state::roster::Roster;
 use nix8s_core::state::roster::Standing;
+use nix8s_core::tool::Command;
+use nix8s_core::tool::on_node::system::find_encryption_signs;
 use nix8s_core::tool::on_node::system::parse_system;
 use nix8s_core::tool::on_node::system::read_description;
-use nix8s_core::tool::on_node::system::test_secrets_encryption;
 
 use crate::observe;
 use crate::world::World;
@@ -112,11 +113,8 @@ async fn read_earlier_system(
     if !probe.copied.contains(path) {
         return Err(HoldError::SystemIsGone(name));
     }
-    let system = match world.exec(&read_description(machine, path)).await {
-        Ok(output) if output.status == 0 => parse_system(path.clone(), &output.stdout),
-        Ok(output) => return Err(HoldError::Unreadable(name, output.stderr.trim().to_owned())),
-        Err(error) => return Err(HoldError::Unreadable(name, error.to_string())),
-    };
+    let system =
+        parse_system(path.clone(), &read_output(world, machine, &read_description(machine, path)).await?);
     ensure_system_reads_secrets(world, machine, probe, path).await?;
     // kubeadm upgrades the static pods before the system.
     let runs =
@@ -143,14 +141,22 @@ async fn ensure_system_reads_secrets(
 ) -> Result<(), HoldError> {
     let is_encrypted = probe.datastore && probe.secrets_key.as_ref().is_some_and(|key| key.is_active);
     let Some(running) = probe.running.as_ref().filter(|_| is_encrypted) else { return Ok(()) };
-    let has_setting =
-        async |system: &StorePath| match world.exec(&test_secrets_encryption(machine, system)).await {
-            Ok(output) => Ok(output.status == 0),
-            Err(error) => Err(HoldError::Unreadable(machine.name.clone(), error.to_string())),
-        };
+    let has_setting = async |system: &StorePath| {
+        read_output(world, machine, &find_encryption_signs(machine, system))
+            .await
+            .map(|signs| !signs.is_empty())
+    };
     // A flake with its own Kubernetes may encrypt Secrets without the setting.
     if !has_setting(earlier).await? && has_setting(&running.path).await? {
         return Err(HoldError::LacksEncryption(machine.name.clone()));
     }
     Ok(())
+}
+
+async fn read_output(world: &World, machine: &Machine, command: &Command) -> Result<String, HoldError> {
+    match world.exec(command).await {
+        Ok(output) if output.status == 0 => Ok(output.stdout),
+        Ok(output) => Err(HoldError::Unreadable(machine.name.clone(), output.stderr.trim().to_owned())),
+        Err(error) => Err(HoldError::Unreadable(machine.name.clone(), error.to_string())),
+    }
 }

@@ -10,6 +10,8 @@ use nix8s_core::model::Distribution;
 use nix8s_core::model::StorePath;
 use nix8s_core::tool::backup::build_kubectl_argv;
 use nix8s_core::tool::kubeadm::ENCRYPTION_FILE;
+use nix8s_core::tool::on_node::system::ENCRYPTION_SIGNS;
+use nix8s_core::tool::on_node::system::K3S_UNIT;
 use nix8s_core::tool::secrets_key::KeyAction;
 use nix8s_core::tool::secrets_key::RELOAD_TIMEOUT;
 
@@ -23,7 +25,6 @@ pub use file::K3S_FILE;
 pub use file::KeyFile;
 
 const RUNNING: &str = "/run/current-system";
-const K3S_UNIT: &str = "etc/systemd/system/k3s.service";
 
 pub fn carry_out(machine: &Machine, action: KeyAction, distribution: Distribution) -> Result<(), NodeError> {
     let file = KeyFile::read(machine, distribution)?;
@@ -107,8 +108,7 @@ pub fn is_enabled(machine: &Machine) -> bool {
 }
 
 fn is_enabled_in(machine: &Machine, system: &str) -> bool {
-    has_text(machine, &format!("{system}/{K3S_UNIT}"), "--secrets-encryption")
-        || has_text(machine, &format!("{system}/etc/nix8s/system.json"), "secrets.encryptionAtRest")
+    ENCRYPTION_SIGNS.iter().any(|(file, text)| has_text(machine, &format!("{system}{file}"), text))
 }
 
 fn has_text(machine: &Machine, path: &str, text: &str) -> bool {
@@ -130,7 +130,7 @@ fn ensure_no_other_keys(machine: &Machine, distribution: Distribution) -> Result
             "Restart k3s, or with kubeadm take the file from a backup.",
         )
     } else if path.is_some()
-        || has_text(machine, &format!("{RUNNING}/{K3S_UNIT}"), "encryption-provider-config")
+        || has_text(machine, &format!("{RUNNING}{K3S_UNIT}"), "encryption-provider-config")
     {
         (
             "the API server already has an EncryptionConfiguration of yours",
@@ -185,7 +185,23 @@ fn ask_api_server(machine: &Machine, distribution: Distribution, words: &[&str])
 
 #[cfg(test)]
 mod tests {
+    use nix8s_core::tool::on_node::system::FIND_TEXTS;
+
     use super::*;
+
+    #[test]
+    fn the_search_for_a_setting_tells_an_unreadable_file_from_a_missing_one() {
+        let root = tempfile::tempdir().unwrap();
+        fs::write(root.path().join("unit"), "k3s server --flag").unwrap();
+        let find = |pairs: &[&str]| {
+            let mut sh = std::process::Command::new("sh");
+            let output = sh.args(["-c", FIND_TEXTS, "sh"]).args(pairs).current_dir(&root).output().unwrap();
+            output.status.success().then_some(!output.stdout.is_empty())
+        };
+        assert_eq!(find(&["missing", "--flag", "unit", "--flag"]), Some(true));
+        assert_eq!(find(&["unit", "--other", "missing", "--flag"]), Some(false));
+        assert_eq!(find(&[".", "--flag", "unit", "--other"]), None);
+    }
 
     #[test]
     fn a_key_stays_the_same_and_once_active_forbids_a_system_without_it() {
@@ -198,7 +214,7 @@ mod tests {
         let staged = stage();
         assert!(!staged.is_active && stage() == staged);
         machine.write("/var/lib/rancher/k3s/server/db/state.db", b"").unwrap();
-        machine.write(&format!("{RUNNING}/{K3S_UNIT}"), b"k3s server --secrets-encryption").unwrap();
+        machine.write(&format!("{RUNNING}{K3S_UNIT}"), b"k3s server --secrets-encryption").unwrap();
         let may_go_back = || ensure_system_reads_secrets(&machine, &StorePath::new("/nix/store/old")).is_ok();
         assert!(may_go_back());
         KeyFile::read(&machine, k3s).unwrap().unwrap().activate().write(&machine, k3s).unwrap();

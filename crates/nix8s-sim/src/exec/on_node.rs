@@ -29,7 +29,7 @@ use nix8s_core::tool::on_node::MEMBERSHIP_FILE;
 use nix8s_core::tool::on_node::NOT_CONFIRMED;
 use nix8s_core::tool::on_node::NodeRequest;
 use nix8s_core::tool::on_node::system::DESCRIPTION;
-use nix8s_core::tool::on_node::system::ENCRYPTION_PATTERN;
+use nix8s_core::tool::on_node::system::FIND_TEXTS;
 use nix8s_engine::port::ExecError;
 
 use super::SimExec;
@@ -88,11 +88,11 @@ impl SimExec {
                 })
                 .await
             }
-            ["grep", _, ENCRYPTION_PATTERN, _, path] => {
+            ["sh", "-c", FIND_TEXTS, _, path, setting, ..] => {
                 let system = StorePath::new(path.trim_end_matches(DESCRIPTION));
                 self.run_effect(&to, (0, 1), |w, _| match w.systems[&system].lacks_encryption {
-                    true => fail_with(1, ""),
-                    false => succeed_with(""),
+                    true => succeed_with(""),
+                    false => succeed_with(*setting),
                 })
                 .await
             }

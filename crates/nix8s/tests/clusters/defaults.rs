@@ -28,6 +28,27 @@ fn a_running_kubeadm_cluster_adopts_the_defaults() {
     adopt_defaults(Distribution::Kubeadm);
 }
 
+#[test]
+#[ignore = "takes minutes: make test-features"]
+fn a_rollback_does_not_undo_the_encryption_of_another_computer() {
+    for distribution in [Distribution::K3s, Distribution::Kubeadm] {
+        let Some(lab) = Lab::for_upgrades_or_skip(distribution, &["cp1"]) else { return };
+        edit(&lab, |text| text.replace("kubernetes: { labels", "kubernetes: { taints: [], labels"));
+        if !install_project(&lab, distribution) {
+            return;
+        }
+        sh(&lab, "kubectl create secret generic word --from-literal=word=hunter2");
+        sh(&lab, "cp -a ~/.local/state/nix8s/prod ~/unaware");
+        set(&lab, "secrets", "{ encryptionAtRest: true }");
+        nix8s(&lab, &["apply", "--yes"], 0);
+
+        sh(&lab, "rm -r ~/.local/state/nix8s/prod && mv ~/unaware ~/.local/state/nix8s/prod");
+        let refusal = nix8s(&lab, &["rollback", "--to", "1", "--yes"], 4);
+        assert!(refusal.contains("N8S-0211") && refusal.contains("prod-cp1"), "{refusal}");
+        assert_is_encrypted(&lab, distribution);
+    }
+}
+
 fn adopt_defaults(distribution: Distribution) {
     let Some(lab) = Lab::for_upgrades_or_skip(distribution, &["cp1", "cp2", "cp3"]) else { return };
     edit(&lab, |text| text.replace("kubernetes: { labels", "kubernetes: { taints: [], labels"));

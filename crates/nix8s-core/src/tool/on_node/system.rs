@@ -21,15 +21,24 @@ pub fn read_description(machine: &Machine, system: &StorePath) -> Command {
     Command::on_machine(machine, ["cat".to_owned(), format!("{system}{DESCRIPTION}")], SHORT_TIMEOUT)
 }
 
-/// Succeeds if a system on the machine has `secrets.encryptionAtRest`. Older systems show that only in the unit of k3s.
-pub fn test_secrets_encryption(machine: &Machine, system: &StorePath) -> Command {
-    let (unit, description) =
-        (format!("{system}/etc/systemd/system/k3s.service"), format!("{system}{DESCRIPTION}"));
-    Command::on_machine(machine, ["grep", "-qsE", ENCRYPTION_PATTERN, &unit, &description], SHORT_TIMEOUT)
-}
+/// The path of the unit of k3s in a system.
+pub const K3S_UNIT: &str = "/etc/systemd/system/k3s.service";
 
-/// What [`test_secrets_encryption`] searches for.
-pub const ENCRYPTION_PATTERN: &str = r"secrets\.encryptionAtRest|--secrets-encryption";
+/// The files and texts that show `secrets.encryptionAtRest` in a system. Older systems show it only in the unit of k3s.
+pub const ENCRYPTION_SIGNS: [(&str, &str); 2] =
+    [(DESCRIPTION, "secrets.encryptionAtRest"), (K3S_UNIT, "--secrets-encryption")];
+
+/// Takes pairs of a file and a text, and prints the texts that it finds. It skips a missing file, and fails on an unreadable one.
+pub const FIND_TEXTS: &str =
+    r#"while [ $# -gt 0 ]; do [ ! -e "$1" ] || grep -oFe "$2" "$1" || [ $? = 1 ] || exit; shift 2; done"#;
+
+/// Prints the [`ENCRYPTION_SIGNS`] that a system on the machine has.
+pub fn find_encryption_signs(machine: &Machine, system: &StorePath) -> Command {
+    let signs =
+        ENCRYPTION_SIGNS.iter().flat_map(|(file, text)| [format!("{system}{file}"), (*text).to_owned()]);
+    let script = ["sh", "-c", FIND_TEXTS, "sh"].map(str::to_owned);
+    Command::on_machine(machine, script.into_iter().chain(signs), SHORT_TIMEOUT)
+}
 
 /// Parses a description. Without a valid description, every part of the system counts as different from other systems.
 pub fn parse_system(path: StorePath, description: &str) -> System {
