@@ -2,12 +2,18 @@
 
 use std::time::Duration;
 
+use hyper_util::client::legacy;
+use hyper_util::client::legacy::connect::HttpConnector;
+use hyper_util::rt::TokioExecutor;
 use kube::Client;
 use kube::Config;
+use kube::client::ConfigExt;
 use kube::config::AuthInfo;
 use kube::config::Cluster;
 use kube::config::KubeConfigOptions;
 use kube::config::Kubeconfig;
+use tower::BoxError;
+use tower::ServiceBuilder;
 
 /// How long connecting may take: machines that are off do not answer at all.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
@@ -35,19 +41,35 @@ pub enum ClientError {
 /// # Errors
 /// When the kubeconfig cannot be read, or refers to other files, to programs, or to an unverified connection.
 pub async fn from_kubeconfig(text: &[u8], elsewhere: Option<&str>) -> Result<Client, ClientError> {
-    build_client(text, elsewhere, Some(READ_TIMEOUT)).await
+    Client::try_from(read_config(text, elsewhere).await?).map_err(|why| refuse_kubeconfig(&why))
 }
 
-/// Like [`from_kubeconfig`], with another time limit for answers.
-pub async fn build_client(
-    text: &[u8],
-    elsewhere: Option<&str>,
-    read_timeout: Option<Duration>,
-) -> Result<Client, ClientError> {
-    let wrong =
-        |why: &dyn std::error::Error| ClientError::NotAKubeconfig(super::failure::format_error_chain(why));
-    let text = std::str::from_utf8(text).map_err(|why| wrong(&why))?;
-    let kubeconfig = Kubeconfig::from_yaml(text).map_err(|why| wrong(&why))?;
+/// Like [`from_kubeconfig`], for watches that can be silent for minutes. Instead of a time limit, TCP keepalive detects a dead
+/// connection.
+pub async fn build_watch_client(text: &[u8], elsewhere: Option<&str>) -> Result<Client, BoxError> {
+    let config = read_config(text, elsewhere).await?;
+    let mut tcp = HttpConnector::new();
+    tcp.enforce_http(false);
+    tcp.set_connect_timeout(Some(CONNECT_TIMEOUT));
+    tcp.set_keepalive(Some(READ_TIMEOUT / 3));
+    tcp.set_keepalive_interval(Some(READ_TIMEOUT / 6));
+    tcp.set_keepalive_retries(Some(4));
+    // Keepalive does not cover a request that was never acknowledged.
+    #[cfg(target_os = "linux")]
+    tcp.set_tcp_user_timeout(Some(READ_TIMEOUT));
+    let https =
+        legacy::Builder::new(TokioExecutor::new()).build(config.rustls_https_connector_with_connector(tcp)?);
+    let layers = ServiceBuilder::new().layer(config.base_uri_layer()).option_layer(config.auth_layer()?);
+    Ok(Client::new(layers.map_err(BoxError::from).service(https), config.default_namespace))
+}
+
+fn refuse_kubeconfig(why: &dyn std::error::Error) -> ClientError {
+    ClientError::NotAKubeconfig(super::failure::format_error_chain(why))
+}
+
+async fn read_config(text: &[u8], elsewhere: Option<&str>) -> Result<Config, ClientError> {
+    let text = std::str::from_utf8(text).map_err(|why| refuse_kubeconfig(&why))?;
+    let kubeconfig = Kubeconfig::from_yaml(text).map_err(|why| refuse_kubeconfig(&why))?;
     let context = kubeconfig.current_context.as_ref().ok_or(ClientError::Lacks("current-context"))?;
     let context = kubeconfig.contexts.iter().find(|named| named.name == *context);
     let context = context
@@ -66,17 +88,17 @@ pub async fn build_client(
     )?;
 
     let config = Config::from_custom_kubeconfig(kubeconfig, &KubeConfigOptions::default()).await;
-    let mut config = config.map_err(|why| wrong(&why))?;
+    let mut config = config.map_err(|why| refuse_kubeconfig(&why))?;
     if let Some(server) = elsewhere {
-        config.cluster_url = server.parse().map_err(|why| wrong(&why))?;
+        config.cluster_url = server.parse().map_err(|why| refuse_kubeconfig(&why))?;
     }
     config.connect_timeout = Some(CONNECT_TIMEOUT);
-    config.read_timeout = read_timeout;
+    config.read_timeout = Some(READ_TIMEOUT);
     // $HTTPS_PROXY is for the internet; machines are contacted directly, as over SSH.
     config.proxy_url = None;
     // Otherwise the client would immediately retry an eviction that a budget refuses.
     config.default_retry = false;
-    Client::try_from(config).map_err(|why| wrong(&why))
+    Ok(config)
 }
 
 fn check_cluster(cluster: &Cluster) -> Result<(), ClientError> {

@@ -25,7 +25,7 @@ use serde_json::Value;
 use serde_json::json;
 
 use super::PAGE_SIZE;
-use super::client::build_client;
+use super::client::build_watch_client;
 use super::failure;
 use super::proxy;
 use crate::port::ApplyOptions;
@@ -152,8 +152,7 @@ impl Objects for super::Api {
     async fn open_proxy(&self, shared: Vec<SharedObject>) -> Result<Proxy, KubeError> {
         let open = async {
             let kubeconfig = self.store.read(KUBECONFIG)?.unwrap_or_default();
-            // The watch of a hook can be silent for minutes.
-            let client = build_client(&kubeconfig, self.find_fallback_server().as_deref(), None).await?;
+            let client = build_watch_client(&kubeconfig, self.find_fallback_server().as_deref()).await?;
             proxy::open_proxy(client, shared).await
         };
         open.await.map_err(|why| KubeError::NotReached { why: failure::format_error_chain(&*why) })

@@ -104,8 +104,11 @@ impl Relay {
     async fn serve_connection(self: Arc<Self>, stream: TcpStream) -> Result<(), BoxError> {
         stream.set_nodelay(true)?;
         let stream = tokio::time::timeout(HANDSHAKE_TIMEOUT, self.tls.accept(stream)).await??;
-        let service = service_fn(|request| async {
-            Ok::<_, Infallible>(self.answer(request).await.unwrap_or_else(|why| report_bad_gateway(&*why)))
+        let service = service_fn(|request: Request<Incoming>| async {
+            let method = request.method().clone();
+            Ok::<_, Infallible>(
+                self.answer(request).await.unwrap_or_else(|why| report_bad_gateway(&method, &*why)),
+            )
         });
         Ok(http1::Builder::new().serve_connection(TokioIo::new(stream), service).await?)
     }
@@ -135,7 +138,8 @@ impl Relay {
 
     /// Fits a patch of a shared object to the live object. The API server refuses the result if the object has changed again.
     async fn patch_conditionally(&self, head: &Parts, patch: Bytes) -> Result<Response<Body>, BoxError> {
-        let found = self.client.send(Request::get(head.uri.path()).body(Body::empty())?).await?;
+        let found = self.client.send(Request::get(head.uri.path()).body(Body::empty())?).await;
+        let found = found.unwrap_or_else(|why| report_bad_gateway(&Method::GET, &why));
         let live = match found.status() {
             StatusCode::OK => read_json(found).await?,
             StatusCode::NOT_FOUND => return self.forward(head, patch).await,
@@ -150,13 +154,18 @@ impl Relay {
             serde_json::from_slice(&patch)?
         } else {
             // Only the API server knows how to merge Helm 3's patch into an object.
-            let preview = self.forward(&build_dry_run(&head)?, patch).await?;
+            let preview = self.forward(&build_dry_run(&head)?, patch.clone()).await?;
             if !preview.status().is_success() {
                 return Ok(preview);
             }
             head.method = Method::PUT;
             head.headers.insert(header::CONTENT_TYPE, "application/json".parse()?);
-            read_json(preview).await?
+            let mut preview = read_json(preview).await?;
+            if id.kind.is_kind("", "Service") {
+                let patch: Value = serde_json::from_slice(&patch)?;
+                drop_dummy_allocations(&mut preview["spec"], &json!([live["spec"], patch["spec"]]));
+            }
+            preview
         };
         let mut object = (shared.fit)(stale, &live);
         let metadata = object.get_mut("metadata").and_then(Value::as_object_mut);
@@ -181,17 +190,46 @@ fn build_dry_run(head: &Parts) -> Result<Parts, BoxError> {
     Ok(head)
 }
 
+/// A dry run gives a Service dummy node ports and addresses, which the API server would refuse in a real write.
+fn drop_dummy_allocations(spec: &mut Value, requested: &Value) {
+    let drop_dummy = |parent: &mut Value, key: &str| {
+        if let Some(fields) = parent.as_object_mut() {
+            fields.retain(|name, value| name != key || contains_value(requested, value));
+        }
+    };
+    drop_dummy(spec, "healthCheckNodePort");
+    drop_dummy(spec, "clusterIP");
+    if let Some(Value::Array(ports)) = spec.get_mut("ports") {
+        ports.iter_mut().for_each(|port| drop_dummy(port, "nodePort"));
+    }
+    if let Some(Value::Array(addresses)) = spec.get_mut("clusterIPs") {
+        addresses.retain(|address| contains_value(requested, address));
+    }
+}
+
+fn contains_value(tree: &Value, leaf: &Value) -> bool {
+    match tree {
+        Value::Array(items) => items.iter().any(|item| contains_value(item, leaf)),
+        Value::Object(fields) => fields.values().any(|field| contains_value(field, leaf)),
+        Value::Null | Value::Bool(_) | Value::Number(_) | Value::String(_) => tree == leaf,
+    }
+}
+
 async fn read_json(response: Response<Body>) -> Result<Value, BoxError> {
     Ok(serde_json::from_slice(&response.into_body().collect_bytes().await?)?)
 }
 
 /// Builds a `Status`, whose message the program includes in its own error.
-fn report_bad_gateway(why: &dyn std::error::Error) -> Response<Body> {
+fn report_bad_gateway(method: &Method, why: &dyn std::error::Error) -> Response<Body> {
     let message = format!("passing the request on to the API server: {}", format_error_chain(why));
     let status =
         json!({ "apiVersion": "v1", "kind": "Status", "status": "Failure", "code": 502, "message": message });
-    let response =
+    let mut response =
         Response::builder().status(StatusCode::BAD_GATEWAY).header(header::CONTENT_TYPE, "application/json");
+    // client-go repeats a read after a broken connection, but after a 502 only with this header.
+    if method == Method::GET {
+        response = response.header(header::RETRY_AFTER, 1);
+    }
     response.body(status.to_string().into_bytes().into()).expect("the head is constant")
 }
 
@@ -213,6 +251,20 @@ mod tests {
     async fn ask(kubeconfig: &Value) -> Option<String> {
         let client = from_kubeconfig(kubeconfig.to_string().as_bytes(), None).await.unwrap();
         client.request_text(Request::get("/version?a=b").body(Vec::new()).unwrap()).await.ok()
+    }
+
+    #[tokio::test]
+    async fn a_failed_request_may_be_repeated_only_if_it_has_written_nothing() {
+        let broken = tower::service_fn(async |_| Err::<Response<Body>, _>(std::io::Error::other("reset")));
+        let proxy = open_proxy(Client::new(broken, "default"), Vec::new()).await.unwrap();
+        let client = from_kubeconfig(proxy.kubeconfig.expose().as_bytes(), None).await.unwrap();
+        // The patch fails while the proxy reads the live object.
+        for (method, is_repeated) in [("GET", true), ("PATCH", true), ("POST", false)] {
+            let request = Request::builder().method(method).uri("/api").body(Body::empty()).unwrap();
+            let response = client.send(request).await.unwrap();
+            assert_eq!(response.status(), StatusCode::BAD_GATEWAY);
+            assert_eq!(response.headers().contains_key(header::RETRY_AFTER), is_repeated, "{method}");
+        }
     }
 
     #[tokio::test]
