@@ -152,6 +152,14 @@ impl WantedObject {
         }
     }
 
+    /// Marks the generated values that an upgrade takes over from the objects in use, because someone may rotate them before Helm writes.
+    pub fn mark_kept_values(&mut self, in_use: &[Self]) {
+        if let Some(live) = in_use.iter().find(|live| live.id.is_same(&self.id)) {
+            let is_kept = |at: &&String| self.object.pointer(at) == live.object.pointer(at);
+            self.generated = live.generated.iter().filter(is_kept).cloned().collect();
+        }
+    }
+
     /// Computes the digest again, after the object has changed.
     pub fn update_digest(&mut self) {
         let mut lasting = self.object.clone();

@@ -176,7 +176,13 @@ impl ChartSet<'_> {
                     .into_iter()
                     .filter(|wanted| !deployed.unserved.contains(&wanted.id.kind))
                     .collect();
-                let set = self.render_revision(release, during, &revisions).await?;
+                let mut in_use = Vec::new();
+                for deployed in release.deployed.iter().filter(|deployed| !deployed.generated.is_empty()) {
+                    let live = read_object(self.world, &deployed.id).await?;
+                    in_use.extend(live.map(|object| WantedObject { object, ..deployed.clone() }));
+                }
+                let mut set = self.render_revision(release, during, &revisions).await?;
+                set.objects.iter_mut().for_each(|wanted| wanted.mark_kept_values(&in_use));
                 if release
                     .render_error
                     .take_if(|error| {

@@ -217,8 +217,10 @@ impl ReleaseDeployment<'_> {
             }
             fitted.ignored.extend(live.iter().flat_map(|live| list_controlled_keys(&fitted.object, live)));
             self.release.id.mark_object(&mut fitted.object);
+            // The next plan takes its digest from the stored manifest, generated values included.
+            let generated = std::mem::take(&mut fitted.generated);
             fitted.update_digest();
-            manifest.push(fitted);
+            manifest.push(WantedObject { generated, ..fitted });
         }
         Ok(manifest)
     }

@@ -13,6 +13,7 @@ use nix8s_core::objects::release::ReleaseId;
 use nix8s_core::state::event::Failure;
 use nix8s_core::tool::helm::release::extract_error;
 use serde_json::Value;
+use serde_json::json;
 
 use super::SetApplier;
 use super::delete_for_replacement;
@@ -101,16 +102,23 @@ async fn refit_manifest(
     apply: &SetApplier<'_>,
     release: &ReleaseId,
     manifest: &mut BTreeMap<String, Value>,
+    upgraded: &BTreeMap<String, Value>,
 ) -> Result<Vec<WantedObject>, KubeError> {
     let mut fitted = Vec::new();
     for wanted in &apply.set.objects {
-        let Some(object) = manifest.get_mut(&format_key(wanted.id.clone(), &release.namespace)) else {
-            continue;
-        };
+        let key = format_key(wanted.id.clone(), &release.namespace);
+        let Some(object) = manifest.get_mut(&key) else { continue };
+        let failed = upgraded.get(&key).unwrap_or(&Value::Null);
+        let mut earlier = WantedObject { object: object.clone(), ..wanted.clone() };
         // Values that the failed upgrade has generated are rolled back.
-        let mut earlier = WantedObject { object: object.clone(), generated: Vec::new(), ..wanted.clone() };
+        earlier.generated.retain(|at| object.pointer(at) == failed.pointer(at));
         let live = read_object(apply.world, &wanted.id).await?;
-        earlier.ignored.extend(live.iter().flat_map(|live| list_controlled_keys(live, live)));
+        if let Some(live) = &live {
+            // A key that the chart never had must stay out of the manifest, because Helm 3 would delete it in the next upgrade.
+            let mut declared = live["data"].as_object().cloned().unwrap_or_default();
+            declared.retain(|name, _| object["data"].get(name).or(failed["data"].get(name)).is_some());
+            earlier.ignored.extend(list_controlled_keys(&json!({ "data": declared }), live));
+        }
         *object = fit_for_helm(&earlier, live.as_ref());
         earlier.object.clone_from(object);
         fitted.push(earlier);
@@ -155,7 +163,7 @@ async fn roll_back(apply: &SetApplier<'_>, mut kept: Inventory) -> Result<Option
     kept.invalidate_digests(set.objects.iter().map(|wanted| &wanted.id));
     save_inventory(world, &set.name, &kept).await?;
     let stored = manifest.clone();
-    let fitted = refit_manifest(apply, &id, &mut manifest).await.map_err(explain)?;
+    let fitted = refit_manifest(apply, &id, &mut manifest, &upgraded).await.map_err(explain)?;
     let _proxy = keep_controller_writes(world, &fitted, &mut helm).await?;
     if !is_whole || manifest != stored {
         target.replace_manifest(manifest.values()).save(world).await.map_err(explain)?;

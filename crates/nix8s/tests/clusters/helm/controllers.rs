@@ -17,6 +17,14 @@ const SHARED: &str = r#"
 ---
 { apiVersion: v1, kind: Secret, metadata: { name: shared }, data: { pre-upgrade: "", post-upgrade: "" } }
 ---
+{ apiVersion: v1, kind: Secret, metadata: { name: random }, stringData: { password: {{ randAlpha 16 }} } }
+---
+apiVersion: v1
+kind: Service
+metadata: { name: shared }
+# Each upgrade needs a new node port.
+spec: { type: NodePort, ports: [{ name: {{ .Values.hook }}, port: {{ len .Values.hook }} }] }
+---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata: { name: shared }
@@ -39,9 +47,20 @@ until [ -e ~/stop ]; do
 done
 echo n$n"#;
 
+/// Drops the packets of the open connections from nix8s to the API server, like a NAT that has forgotten them.
+fn silence_connections_of_proxy(lab: &Lab) {
+    let list = "ss -Htnop state established dport :6443 | awk '/nix8s/ && /keepalive/ { print $3 }' | cut -d : -f 2 | grep .";
+    for port in eventually(lab, list).lines() {
+        lab.host("cp1").sh(&format!(
+            "iptables -I OUTPUT -d 10.80.0.1 -p tcp --sport 6443 --dport {port} --tcp-flags SYN NONE -j DROP"
+        ));
+    }
+}
+
 pub fn keep_what_is_written_during_hooks(lab: &Lab) {
     let configure = |hook: &str| {
-        let ignored = "ignoreFields: [{ kind: ConfigMap, paths: [data.colour, data.gone] }, { kind: Role, paths: ['rules[0].resourceNames'] }]";
+        let ignored = "ignoreFields: [{ kind: ConfigMap, paths: [data.colour, data.gone] }, { kind: Role, paths: ['rules[0].resourceNames'] }, \
+                       { kind: Service, paths: [spec.selector] }]";
         configure_charts(
             lab,
             &["shared"],
@@ -57,6 +76,11 @@ pub fn keep_what_is_written_during_hooks(lab: &Lab) {
         eventually(lab, &format!("kubectl get pod/{hook} -n shared"));
         patch("configmap/shared", &format!("data: {{ colour: {colour}, gone: null }}"));
         patch("secret/shared", &format!("stringData: {{ pre-upgrade: {colour}, {hook}: {colour} }}"));
+        patch("secret/random", &format!("stringData: {{ added: {colour} }}"));
+        sh(lab, &format!("kubectl patch secret/random -n shared -p 'stringData: {{ password: {colour} }}'"));
+        if phase == "Succeeded" {
+            silence_connections_of_proxy(lab);
+        }
         patch(&format!("pod/{hook} --subresource=status"), &format!("status: {{ phase: {phase} }}"));
         running
     };
@@ -66,6 +90,9 @@ pub fn keep_what_is_written_during_hooks(lab: &Lab) {
             "kubectl get configmap/shared secret/shared -n shared -o json | jq -r '[.items[0].data[], (.items[1].data[] | @base64d)] | join(\",\")'",
         )
     };
+    let read_random = || {
+        sh(lab, "kubectl get secret/random -n shared -o json | jq -r '.data | map(@base64d) | join(\",\")'")
+    };
     write_chart(lab, "shared", 1, SHARED);
     configure("test");
     apply_with_code(lab, 0);
@@ -74,8 +101,10 @@ pub fn keep_what_is_written_during_hooks(lab: &Lab) {
     let _counter = Server::start(lab, "bash -c 'bash ~/flake/count.sh >~/count 2>&1'");
     upgrade("pre-upgrade", "green", "Succeeded").succeeds();
     assert_eq!(read(), "green,pre-upgrade,,green");
+    assert_eq!(read_random(), "green,green");
     upgrade("post-upgrade", "red", "Failed").exits_with(1);
     assert_eq!(read(), "red,pre-upgrade,red,red", "only the chart's own field is rolled back");
+    assert_eq!(read_random(), "red,red");
     let count = eventually(lab, "touch ~/stop; grep . ~/count");
     let rule =
         "kubectl get role/shared -n shared -o jsonpath='{.rules[0].resourceNames[0]} {.rules[0].verbs[0]}'";
@@ -84,6 +113,7 @@ pub fn keep_what_is_written_during_hooks(lab: &Lab) {
     configure("test");
     apply_with_code(lab, 0);
     assert_eq!(read(), "red,test,red,red");
+    assert_eq!(read_random(), "red,red");
     patch("secret/shared", "stringData: { pre-upgrade: rotated }");
     // Helm 3 does not share the rotated key, so only this drift makes nix8s look at the chart.
     sh(lab, "kubectl patch configmap/shared -n shared -p 'data: { hook: edited }'");
