@@ -24,11 +24,11 @@ pub fn read_description(machine: &Machine, system: &StorePath) -> Command {
 /// The path of the unit of k3s in a system.
 pub const K3S_UNIT: &str = "/etc/systemd/system/k3s.service";
 
-/// The files and texts that show `secrets.encryptionAtRest` in a system. Older systems show it only in the unit of k3s.
+/// The files and strings that show `secrets.encryptionAtRest` in a system. Older systems show it only in the unit of k3s.
 pub const ENCRYPTION_SIGNS: [(&str, &str); 2] =
     [(DESCRIPTION, "secrets.encryptionAtRest"), (K3S_UNIT, "--secrets-encryption")];
 
-/// Takes pairs of a file and a text, and prints the texts that it finds. It skips a missing file, and fails on an unreadable one.
+/// Takes pairs of a file and a string, and prints the strings that it finds. It skips a missing file, and fails on an unreadable one.
 pub const FIND_TEXTS: &str =
     r#"while [ $# -gt 0 ]; do [ ! -e "$1" ] || grep -oFe "$2" "$1" || [ $? = 1 ] || exit; shift 2; done"#;
 
