@@ -60,7 +60,9 @@ pub fn plan_recovery(
         // The other members keep their data until the chosen member has started, because the chosen member's data may be damaged.
         sequence.add_action(
             &ProcedureAction::StopEtcd,
-            survey.other_control_planes(name).filter(|other| other.log_end.is_some()),
+            survey
+                .other_control_planes(name)
+                .filter(|other| other.log_end.is_some() || other.may_join(cluster)),
         );
         sequence.add_action(&ProcedureAction::ResetEtcd, [first]);
     }

@@ -106,7 +106,9 @@ pub fn plan_restore(
         if !first.probe.sees_quorum() {
             sequence.add_action(
                 &ProcedureAction::StopEtcd,
-                survey.other_control_planes(first.name()).filter(|other| other.probe.datastore),
+                survey
+                    .other_control_planes(first.name())
+                    .filter(|other| other.probe.datastore || other.may_join(cluster)),
             );
             sequence.add_action(&ProcedureAction::ResetEtcd, [first]);
         }

@@ -54,6 +54,12 @@ impl SurveyedMachine {
         &self.machine.name
     }
 
+    /// Whether the machine may join a restarted etcd by itself, as k3s and k0s keep trying to. Setting it aside afterwards would cost
+    /// that etcd its quorum.
+    pub(super) fn may_join(&self, cluster: &Cluster) -> bool {
+        self.probe.distribution_state && cluster.distribution.row().is_one_program
+    }
+
     /// Whether the machine's own datastore works.
     pub(super) fn is_serving(&self) -> bool {
         let has_vote =
