@@ -94,6 +94,13 @@ fn plan_shutdown_start(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>) {
 }
 
 fn plan_power_off(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>) {
+    // A computer that has only ever reached workers cannot know which other machines are running.
+    let control_planes = || cx.views.values().filter(|view| view.is_configured_as_control_plane());
+    if list_installed(cx).next().is_some() && !control_planes().any(|view| view.was_provisioned()) {
+        for view in control_planes().filter(|view| view.situation == Situation::NotThereYet) {
+            out.add_wait(Some(view.name), Reason::IsSilentInShutdown { name: view.name.clone() });
+        }
+    }
     for view in list_installed(cx).filter(|view| view.probe.is_none() && !view.history.is_powered_off) {
         out.add_wait(Some(view.name), Reason::IsSilentInShutdown { name: view.name.clone() });
     }
