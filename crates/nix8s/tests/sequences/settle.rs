@@ -31,6 +31,12 @@ impl Play<'_> {
         for _ in 0..APPLIES_MAX {
             self.await_boots();
             let answer = self.run(APPLY)?;
+            // A machine that was skipped for a procedure must catch up afterwards.
+            let is_unfinished =
+                answer.waits.iter().any(|wait| wait.kind == ReasonKind::ProcedureIsUnfinished);
+            if !is_unfinished && !std::mem::take(&mut self.config.skipped).is_empty() {
+                continue;
+            }
             if answer.code == Some(0) {
                 // An encryption that a remedy has postponed must work now.
                 if std::mem::take(&mut wants_encryption) && !self.config.encryption {
@@ -150,6 +156,11 @@ impl Play<'_> {
             self.config.version = version.to_owned();
             return Ok(true);
         }
+        if let Some(member) = command.strip_prefix("edit skip c-") {
+            self.log.push(command.clone());
+            self.config.edit(&["skip", member]);
+            return Ok(true);
+        }
         if command == "edit encryption" {
             self.log.push(command);
             self.config.encryption = false;
@@ -217,6 +228,7 @@ impl Play<'_> {
             | Remedy::AcceptOutage { .. }
             | Remedy::AllowOutage => return None,
             Remedy::KeepConfigured => return Some("edit members".to_owned()),
+            Remedy::Skip { machine } => return Some(format!("edit skip {machine}")),
             Remedy::PostponeEncryption => return Some("edit encryption".to_owned()),
             Remedy::SetVersion { version } => return Some(format!("edit version {version}")),
             Remedy::RestartOn { .. }

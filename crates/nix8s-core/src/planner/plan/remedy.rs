@@ -54,6 +54,7 @@ sentences! {
     AcceptOutage { workload: String } "add `{workload}` to `gates.workloads.acceptOutage`";
     KeepConfigured "add the missing members to the configuration again";
     SetVersion { version: String } "set the version to {version}";
+    Skip { machine: String } "set `skip: true` for {machine}";
     PostponeEncryption "remove `secrets.encryptionAtRest`";
 
     // Choices for a procedure that was refused.

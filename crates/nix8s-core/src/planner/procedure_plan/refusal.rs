@@ -149,9 +149,11 @@ impl Refusal {
             Self::CannotMove { remedy: Some(remedy @ Remedy::SetVersion { .. }), .. } => {
                 format!("Until the cluster has moved, {}. Then run the same command again.", offer(remedy.clone()))
             }
+            Self::CannotMove { remedy: skip @ (None | Some(Remedy::Skip { .. })), .. } => format!(
+                "Every member must have its new address (`ip address add`), and only the network may have changed in the configuration.{}",
+                skip.clone().map(|skip| format!(" To move without this worker, {}.", offer(skip))).unwrap_or_default()
+            ),
             Self::CannotMove { remedy: Some(remedy), .. } => format!("Run {}, and then the same command again.", offer(remedy.clone())),
-            Self::CannotMove { remedy: None, .. } => "Every member must have its new address (`ip address add`), and only the network may have changed in the configuration. \
-                To move without a worker, set its `skip: true`.".to_owned(),
             Self::NoEarlierSystem { .. } => "`nix8s plan` shows what is wrong with the configuration.".to_owned(),
             Self::NotReturned(_) => format!("Nothing was changed. Run {} first.", offer(Remedy::Apply)),
             Self::NoCluster => format!("{} installs the cluster.", offer(Remedy::Apply)),

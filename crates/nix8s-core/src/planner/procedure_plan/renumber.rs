@@ -37,7 +37,9 @@ pub fn plan_renumbering(
         cluster.machines.values().filter(|it| it.role != Role::None && !it.skip && !roster.is_gone(&it.name));
     for machine in members {
         let name = || machine.name.clone();
-        let refuse = |why: &str| Refusal::CannotMove { name: name(), why: why.to_owned(), remedy: None };
+        let skip =
+            || (machine.role == Role::Worker).then(|| Remedy::Skip { machine: machine.name.to_string() });
+        let refuse = |why: &str| Refusal::CannotMove { name: name(), why: why.to_owned(), remedy: skip() };
         let probe = seen.machines.get(&machine.name).and_then(|it| it.probe.as_ref());
         let probe = probe.ok_or_else(|| refuse("it does not answer at its new address"))?;
         let system = seen.wanted.as_option().and_then(|systems| systems.get(&machine.name));
@@ -45,7 +47,11 @@ pub fn plan_renumbering(
             refuse(seen.no_systems.as_deref().unwrap_or("its system could not be evaluated"))
         })?;
         if let Some((why, remedy)) = find_obstacle(cluster, seen, machine, (probe, system)) {
-            return Err(Refusal::CannotMove { name: name(), why: why.to_owned(), remedy });
+            return Err(Refusal::CannotMove {
+                name: name(),
+                why: why.to_owned(),
+                remedy: remedy.or_else(skip),
+            });
         }
         // A Tang server may have moved too.
         let enrol = machine
