@@ -256,7 +256,8 @@ add_upkeep_reasons! {
          cluster ({}, then apply)" => Restore { cluster: cluster }, Destroy { cluster: cluster };
     [LostData] NoDataIsLeft { cluster: String }
         "{cluster} existed before, but no control plane has its data any more: restore a backup ({}), or create an empty cluster ({}, then \
-         apply)" => Restore { cluster: cluster }, Destroy { cluster: cluster };
+         apply). If a control plane with the data has left the configuration, {} instead"
+        => Restore { cluster: cluster }, Destroy { cluster: cluster }, KeepConfigured;
     [Unknown] MembersOfUnknownBeginning { members: List, cluster: String }
         "the cluster exists (Kubernetes runs on {members}), but no configured control plane has its data: add the former control planes to the \
          configuration again. If they are gone for good, create an empty cluster ({}, then apply)" => Destroy { cluster: cluster };

@@ -148,6 +148,9 @@ macro_rules! add_upkeep_reasons {
     [NotReady] MemberIsUnhealthy { name: MachineName }
         "the etcd member on {name} is not healthy: see `nix8s logs {name}`. {} restarts the member, and {} replaces its data"
         => Reboot { machine: name }, Reinstall { machine: name };
+    [NotReady] HasLeftEtcd { name: MachineName }
+        "{name} is no longer an etcd member, probably because its removal was interrupted: {} erases the machine and joins it again"
+        => Reinstall { machine: name };
     [Refused] UntouchedMemberIsUnhealthy { name: MachineName }
         "the etcd member on {name} is not healthy, and nix8s leaves the machine alone: remove `skip`, or run {}" => Undrain { machine: name };
     [Refused] UnknownMemberIsUnhealthy { member: String, id: String }

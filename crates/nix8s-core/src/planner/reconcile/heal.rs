@@ -6,6 +6,7 @@ use jiff::Timestamp;
 
 use super::assessment::context::PlanContext;
 use super::assessment::restarts;
+use super::assessment::situation::Situation;
 use super::assessment::upkeep;
 use super::assessment::view::MachineView;
 use super::builder::PlanBuilder;
@@ -132,10 +133,22 @@ pub fn plan(
                 Reason::QuorumDidNotReturn { name: name.clone(), cluster: cx.cluster.name.to_string() },
             );
         }
+        Heal::Exhausted if has_left_etcd(cx, view) => {
+            out.add_wait(Some(name), Reason::HasLeftEtcd { name: name.clone() });
+        }
         Heal::Exhausted => {
             out.add_wait(Some(name), Reason::RestartsDidNotHelp { name: name.clone(), why });
         }
     }
+}
+
+/// Whether a control plane that is not Ready is outside etcd, as after a reinstallation that another computer has left unfinished.
+pub fn has_left_etcd(cx: &PlanContext<'_>, view: &MachineView<'_>) -> bool {
+    // A member without a name has not started yet, and may be this machine.
+    view.situation == Situation::NotReady
+        && view.is_control_plane_node()
+        && cx.etcd.is_some_and(|members| members.iter().all(|member| !member.name.is_empty()))
+        && cx.find_etcd_member(view.name).is_none()
 }
 
 /// What to do now about a machine that has not been Ready since `since`.

@@ -16,6 +16,7 @@ pub(super) fn report_unmet_goals(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_,
         return;
     }
     report_second_cluster(cx, out);
+    report_former_members(cx, out);
     let Some(task) = cx.approval.task.filter(|_| !out.has_work()) else {
         return report_unhealthy_members(cx, out);
     };
@@ -96,6 +97,15 @@ fn report_unhealthy_members(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>)
         match cx.is_selected(view.name) && cx.approval.phase.is_none() {
             true => out.add_wait(Some(view.name), reason),
             false => out.add_note(view.name, reason),
+        }
+    }
+}
+
+/// Outside etcd, every system fails its health checks, so retrying the update cannot help.
+fn report_former_members(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>) {
+    for view in cx.control_planes().filter(|view| cx.is_selected(view.name) && !view.history.bad.is_empty()) {
+        if super::heal::has_left_etcd(cx, view) {
+            out.add_wait(Some(view.name), Reason::HasLeftEtcd { name: view.name.clone() });
         }
     }
 }

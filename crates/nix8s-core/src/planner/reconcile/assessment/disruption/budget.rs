@@ -202,9 +202,11 @@ fn check_quorum(cx: &Machines<'_>, view: &MachineView<'_>, kind: Disruption) -> 
     if Rule::LeaveBeforeDelete
         .forbids(kind == Disruption::Leave && cx.find_healthy_control_plane(Some(view.name)).is_none())
     {
-        let leaves = |m: &EtcdMember| {
-            cx.views.values().any(|v| m.name == v.name.as_str() && v.situation == Situation::Leave)
+        // A member without data never becomes Ready, and has to leave etcd before it can join again.
+        let has_to_leave = |v: &MachineView<'_>| {
+            v.situation == Situation::Leave || (v.name != view.name && cx.seen.has_lost_data(v.name))
         };
+        let leaves = |m: &EtcdMember| cx.views.values().any(|v| m.name == v.name.as_str() && has_to_leave(v));
         let cluster = cx.cluster.name.to_string();
         return Some(match members.iter().all(leaves) {
             true => Reason::EveryMemberLeaves { name, cluster },
