@@ -79,6 +79,8 @@ pub struct Check {
     pub(crate) answered: BTreeMap<MachineName, Ms>,
     /// Machines that reported a datastore in their last answer.
     pub(crate) reported_datastore: BTreeSet<MachineName>,
+    /// Machines that had not begun to join in their last answer.
+    pub(crate) reported_unjoined: BTreeSet<MachineName>,
     /// Nodes that the user had cordoned at the time of the last observation.
     pub(crate) foreign_cordons: BTreeSet<MachineName>,
     /// Machines whose etcd had no working vote at the time of the last observation.
@@ -116,6 +118,7 @@ impl Check {
             affected: BTreeSet::new(),
             taken: BTreeSet::new(),
             answered: BTreeMap::new(),
+            reported_unjoined: BTreeSet::new(),
             reported_datastore: BTreeSet::new(),
             foreign_cordons: BTreeSet::new(),
             etcd_silent: BTreeSet::new(),
@@ -230,7 +233,9 @@ impl World {
             let runs = host.kube.active && host.kube.datastore.is_none() && host.is_reachable(self.now);
             // A machine with another mainboard may be a clone, so a shutdown leaves it running and reports it.
             let is_recognised = is_its(host) && !host.uuid.starts_with("board-");
-            runs && has_answered && is_recognised && !check.trouble.contains_key(&host.name)
+            // The join of a killed run may arrive after the observation. The next round cleans that worker.
+            let was_seen = has_answered && !check.reported_unjoined.contains(&host.name);
+            runs && was_seen && is_recognised && !check.trouble.contains_key(&host.name)
         };
         let worker = self.hosts.values().find(is_left).map(|host| host.name.clone());
         if let Some(worker) = worker.filter(|_| holds) {

@@ -260,6 +260,11 @@ pub(super) fn probe(world: &mut World, name: &MachineName) -> Output {
     } else {
         world.check.reported_datastore.remove(name);
     }
+    if probe.kubelet || probe.distribution_state {
+        world.check.reported_unjoined.remove(name);
+    } else {
+        world.check.reported_unjoined.insert(name.clone());
+    }
     if probe.etcd.as_ref().is_some_and(|members| is_healthy_voter(members, name)) {
         world.check.etcd_silent.remove(name);
     } else {

@@ -44,7 +44,7 @@ pub struct Intent {
     deployed: Option<Config>,
     /// Whether the user has rolled `deployed` back.
     is_held: bool,
-    /// Whether the second computer has run a command.
+    /// Whether the second computer has run a command. After `reset`, the first computer knows no more than a second one.
     has_two_computers: bool,
 }
 
@@ -76,7 +76,7 @@ impl Intent {
         self.lost
             .extend(words.windows(2).filter(|pair| pair[0] == "--lost").map(|pair| name_machine(pair[1])));
         self.deployed.take_if(|deployed| change.is_approved_apply() && deployed != change.config);
-        self.has_two_computers |= change.site.elsewhere;
+        self.has_two_computers |= change.site.elsewhere || (words[0] == "reset" && has_succeeded);
         // With the last copy of the shared record, each computer loses the decisions of the other.
         if self.has_two_computers && !change.before.hosts.values().any(has_shared_record) {
             (self.deleted, self.removed, self.is_held) = Default::default();

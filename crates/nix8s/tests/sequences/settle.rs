@@ -113,6 +113,12 @@ impl Play<'_> {
         if is_swapped {
             self.alter_world(alter::swap_disk_names, &w1);
         }
+        let has_renamed = self.rename_card(answer);
+        std::mem::take(&mut self.config.other_card) || is_swapped || has_renamed
+    }
+
+    /// Configures the new name of w2's network card, if this answer is the first that asks for it.
+    fn rename_card(&mut self, answer: &Answer) -> bool {
         let w2 = Some(name_machine("w2"));
         let must_rename = !self.config.renamed_card
             && answer.waits.iter().any(|wait| {
@@ -120,7 +126,7 @@ impl Play<'_> {
                     && wait.machine == w2
             });
         self.config.renamed_card |= must_rename;
-        std::mem::take(&mut self.config.other_card) || is_swapped || must_rename
+        must_rename
     }
 
     /// Follows the remedies of an answer until one of them works. Returns whether anything was left to try.
@@ -187,7 +193,7 @@ impl Play<'_> {
             self.site.write_world(&self.world);
             answer = self.run(&command)?;
         }
-        if answer.code != Some(0) {
+        if answer.code != Some(0) && !self.rename_card(&answer) {
             self.follow_remedy(&command, &answer, tries)?;
         }
         Ok(true)
