@@ -185,7 +185,7 @@ impl<'a> Examination<'a> {
         }
         if self.find_node(name).is_some_and(|node| node.is_paused) {
             return Some(format!(
-                "The machine is paused for maintenance, until `nix8s node undrain {name}`."
+                "The machine is paused for maintenance, until `nix8s node drain {name} --cancel`."
             ));
         }
         // The cluster misses a lost machine as long as it lists the machine.

@@ -226,7 +226,7 @@ pub enum What {
         #[schemars(with = "serde_json::Value")]
         hold: Arc<Hold>,
     },
-    /// `nix8s rollback --release` was run, or the configuration of a held machine has changed.
+    /// `nix8s rollback --cancel` was run, or the configuration of a held machine has changed.
     HoldEnded,
     /// `node reinstall`: the user approved erasing and reinstalling a machine.
     Reinstall {

@@ -13,7 +13,7 @@ const CONFIGURATION: &str =
     "Change the configuration (nix8s.yaml): `nix8s plan` shows the changes, and `nix8s apply` applies them.";
 const SHOW: &str = "`nix8s node show NODE` shows a machine; `nix8s config show` shows the configuration with its \
                     defaults.";
-const DRAIN: &str = "`nix8s node drain NODE` evicts pods and pauses the machine; `nix8s node undrain NODE` \
+const DRAIN: &str = "`nix8s node drain NODE` evicts pods and pauses the machine; `nix8s node drain NODE --cancel` \
     resumes the machine.";
 const POWER_OFF: &str = "`nix8s shutdown` switches off a whole cluster. For one machine, run `nix8s node drain NODE`, then \
                          `nix8s ssh NODE -- poweroff`.";
@@ -59,7 +59,7 @@ pub const COMMANDS: &[(&[&str], &str)] = &[
     (&["cordon", "drain", "maintenance", "pause"], DRAIN),
     (
         &["resume", "uncordon", "undrain"],
-        "`nix8s node undrain NODE` resumes a machine after `nix8s node drain NODE`.",
+        "`nix8s node drain NODE --cancel` resumes a machine after `nix8s node drain NODE`.",
     ),
     (&["halt", "poweroff", "stop"], POWER_OFF),
     (&["delete", "remove", "rm"], DELETE),

@@ -36,7 +36,7 @@ Examples:
   nix8s rollback prod --list       list the runs that changed a system
   nix8s rollback prod              roll back to the previous run
   nix8s rollback prod --to 3       roll back to run 3
-  nix8s rollback prod --release    let `apply` roll out the configuration again
+  nix8s rollback prod --cancel     let `apply` roll out the configuration again
 
 Nothing is evaluated, built or downloaded. Kubernetes objects and secrets are not rolled back.";
 
@@ -54,7 +54,7 @@ pub struct RollbackArgs {
     #[arg(long, conflicts_with_all = ["to", "release", "yes", "dry_run"])]
     list: bool,
     /// End the hold that a rollback sets, so that the next `apply` rolls out the configured systems
-    #[arg(long, visible_alias = "cancel", conflicts_with_all = ["to", "dry_run"])]
+    #[arg(long = "cancel", visible_alias = "release", conflicts_with_all = ["to", "dry_run"])]
     release: bool,
     #[command(flatten)]
     task: TaskArgs,

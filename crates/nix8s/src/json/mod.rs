@@ -69,7 +69,7 @@ documents! {
             "reboot --cancel", "node rebuild --now"
         ],
         project::DoneOutput<'_>: [
-            "secrets set", "secrets remove", "secrets edit", "rollback --release", "operator chart", "update",
+            "secrets set", "secrets remove", "secrets edit", "rollback --cancel", "operator chart", "update",
             "state push", "state clean", "pxe settings", "pxe images", "completions", "man", "run --unit",
             "pxe serve --unit"
         ],

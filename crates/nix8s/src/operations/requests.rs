@@ -7,6 +7,7 @@ use async_trait::async_trait;
 use jiff::Timestamp;
 use nix8s_core::model::MachineName;
 use nix8s_core::model::Role;
+use nix8s_core::planner::plan::Remedy;
 use nix8s_core::state::event::What;
 use nix8s_core::state::history::History;
 use nix8s_engine::port::Clock;
@@ -115,7 +116,8 @@ pub fn ensure_not_removed(found: &RecordedMachine) -> Result<&MachineName, CliEr
     let then = format!(
         "If `apply` reports that the machine's hardware was replaced, run `nix8s node replace {machine}`."
     );
-    Err(CliError::new(ErrorKind::Usage, message).hint(hint).hint(then))
+    let remedy = if comes_back { Remedy::Apply } else { Remedy::Undelete { machine: machine.to_string() } };
+    Err(CliError { remedies: vec![remedy], ..CliError::new(ErrorKind::Usage, message) }.hint(hint).hint(then))
 }
 
 fn read_history_with_requests(cx: &Cx<'_>, found: &RecordedMachine) -> Result<History, CliError> {

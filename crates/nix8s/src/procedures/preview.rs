@@ -79,7 +79,7 @@ pub async fn describe_plan(
         let roster = Roster::from_history(&world.cluster, history);
         let others = survey.other_control_planes(&record.on).map(SurveyedMachine::name);
         lines.extend(others.filter(|name| roster.find_standing(name) == Some(Standing::Leaving)).map(|name| {
-            format!("{name} is marked for removal, so it does not rejoin. `nix8s node undelete {name}` keeps it in the cluster.")
+            format!("{name} is marked for removal, so it does not rejoin. `nix8s node delete {name} --cancel` keeps it in the cluster.")
         }));
     }
     if !survey.lost.is_empty() {

@@ -126,7 +126,7 @@ fn render_summary(output: &Output, run: &Run<'_>) -> String {
     if hold.is_some() && report.ending == Ending::Converged {
         let _ = writeln!(
             out,
-            "To roll out the configured systems, run `nix8s rollback {} --release`.",
+            "To roll out the configured systems, run `nix8s rollback {} --cancel`.",
             cluster.name
         );
     }

@@ -94,7 +94,7 @@ fn output_matches_the_schema_from_installation_to_removal() {
         "simulate new-machine",
         "discover",
         "node approve 52:54:00:5e:00:01 --template metal --print",
-        "rollback --release",
+        "rollback --cancel",
         "reboot w1 --later",
         "reboot w1 --cancel",
         "destroy prod --confirm prod",

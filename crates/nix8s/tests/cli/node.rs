@@ -228,7 +228,11 @@ fn a_paused_machine_is_left_alone_until_that_ends() {
     let project = applied();
     let ran = project.run(&["node", "drain", "w1", "--simulate"]);
     assert_eq!(ran.code, 0, "{}", ran.all());
-    assert!(ran.stdout.contains("until you run `nix8s node undrain prod-w1 --simulate`"), "{}", ran.all());
+    assert!(
+        ran.stdout.contains("until you run `nix8s node drain prod-w1 --cancel --simulate`"),
+        "{}",
+        ran.all()
+    );
     let status = project.run(&["status", "--simulate"]);
     assert!(status.stdout.contains("prod-w1 is paused"), "{}", status.all());
     let plan = project.run(&["plan", "--simulate", "--detailed-exitcode"]);

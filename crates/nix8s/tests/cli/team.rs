@@ -27,7 +27,7 @@ fn each_command_of_a_removal_and_a_pause_can_run_on_a_new_computer() {
         change_computer(&project);
     }
     let plan = run(&project, "plan --detailed-exitcode", 0);
-    assert!(plan.contains("undelete prod-w2") && plan.contains("undrain prod-w1"), "{plan}");
+    assert!(plan.contains("undelete prod-w2") && plan.contains("drain prod-w1 --cancel"), "{plan}");
     change_computer(&project);
     let status = run(&project, "status", 0);
     assert!(status.lines().any(|line| line.contains("prod-w1") && line.contains("cordoned")), "{status}");

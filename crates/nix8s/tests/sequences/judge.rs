@@ -91,7 +91,7 @@ impl Intent {
                     "false success: nothing was cancelled",
                 )?;
             }
-            ["node", "delete", member, "--cancel"] if has_succeeded => {
+            ["node", "delete" | "replace", member, "--cancel"] if has_succeeded => {
                 self.deleted.remove(&name_machine(member));
                 self.removed.remove(&name_machine(member));
             }
@@ -101,7 +101,7 @@ impl Intent {
             }
             ["destroy", ..] => (self.deleted, self.removed, self.deployed) = Default::default(),
             ["rollback", "--yes"] => self.is_held |= has_succeeded,
-            ["rollback", .., "--release"] => self.is_held = false,
+            ["rollback", .., "--release" | "--cancel"] => self.is_held = false,
             ["apply", "--yes"] | ["apply", "--yes", "--remove", _] if has_succeeded => {
                 let is_removed = |name: &&MachineName| {
                     change.config.members.contains(&name.as_str()[2..]) && !change.after.is_member(name)

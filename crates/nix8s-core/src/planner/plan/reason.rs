@@ -203,12 +203,12 @@ add_upkeep_reasons! {
         "{name} has Kubernetes data, but the cluster has no node with that name: set the member's `name` to the machine's node name. If the \
          data is not needed, {} reinstalls the machine" => Erase { machine: name };
     [NotOurMachine] ReplacedAnswers { name: MachineName }
-        "{name} is to be replaced, and the former machine still answers: switch it off, or keep it with {}" => Undelete { machine: name };
+        "{name} is to be replaced, and the former machine still answers: switch it off, or keep it with {}" => CancelReplacement { machine: name };
     [NotOurMachine] LostAnswers { name: MachineName }
         "{name} was declared lost, but answers: run {} without --lost" => Remove { machine: name };
     [NotOurMachine] LostIsReady { name: MachineName }
         "{name} was declared lost, but its node is Ready. Kubernetes needs up to a minute to notice that a machine is off. If the machine is \
-         still running, keep it with {}" => Undelete { machine: name };
+         still running, keep it with {}" => CancelRemoval { machine: name };
     [WrongClock] ClockIsAhead { name: MachineName, minutes: i64 }
         "{name} cannot join: its clock is {minutes} minutes ahead, so certificates and tokens are not valid there. Run `timedatectl` on it \
          to see whether it reaches a time server";

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use clap_complete::engine::ArgValueCandidates;
+use nix8s_core::planner::plan::Remedy;
 use nix8s_engine::port::Store;
 use nix8s_engine::state::marker;
 use nix8s_engine::state::marker::RemovalMode;
@@ -153,7 +154,8 @@ fn cancel_requests(cx: &Cx<'_>, argument: &str) -> Result<Exit, CliError> {
     for name in &names {
         let found = catch_up::find_machine(cx, name)?;
         if has_left_configuration(cx, &found) {
-            return Err(CliError::new(ErrorKind::Usage, describe_unconfigured(&found))
+            let error = CliError::new(ErrorKind::Usage, describe_unconfigured(&found));
+            return Err(CliError { remedies: vec![Remedy::KeepConfigured], ..error }
                 .hint("To keep the machine, add it to the configuration again, and repeat this command."));
         }
         // The request may have been made on another computer.

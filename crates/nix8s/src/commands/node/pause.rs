@@ -22,13 +22,13 @@ use crate::report::json::VERSION;
 
 const DRAIN_EXAMPLES: &str = "\
 Examples:
-  nix8s node drain w3      evict the pods, so that you can switch w3 off
-  nix8s node undrain w3    let w3 accept pods again
+  nix8s node drain w3             evict the pods, so that you can switch w3 off
+  nix8s node drain w3 --cancel    let w3 accept pods again
 
-Eviction starts immediately, and respects PodDisruptionBudgets. Until you run `undrain`, nix8s does not change the machine from any computer. \
+Eviction starts immediately, and respects PodDisruptionBudgets. Until you cancel the pause, nix8s does not change the machine from any computer. \
 To remove a machine from its cluster: `nix8s node delete`.";
 
-/// Pause a machine: evict its pods, and do not change it until `undrain`
+/// Pause a machine: evict its pods, and do not change it until you cancel the pause
 #[derive(Debug, clap::Args)]
 #[command(after_help = DRAIN_EXAMPLES)]
 pub struct DrainArgs {
@@ -71,7 +71,7 @@ fn pause_machine(cx: &Cx<'_>, node: &str, timeout: Option<Duration>) -> Result<E
     let (note, api) = drain_machine(cx, &found, timeout)?;
     let note = note.map_or_else(String::new, |note| format!(" ({note})"));
     let text = format!(
-        "is paused{note}: nix8s does not change the machine until you run `nix8s node undrain {name}`"
+        "is paused{note}: nix8s does not change the machine until you run `nix8s node drain {name} --cancel`"
     );
     print_result(cx, &found, "paused", &text);
     record_paused(cx, &found, true)?;
