@@ -47,7 +47,11 @@ fn a_cluster_of_an_earlier_release_keeps_its_chart_its_backup_and_its_request() 
     let steps = plans["plans"][0]["steps"].as_array().unwrap();
     assert!(steps.iter().any(|step| step["id"] == "switch:prod-w1"), "{plans:#}");
     assert!(steps.iter().all(|step| step["risk"] == "none" || step["risk"] == "interrupts"), "{plans:#}");
+    assert!(steps.iter().all(|step| step["reason"].as_str().is_some_and(|why| !why.is_empty())), "{plans:#}");
+    let read_request = || json(&lab, &["node", "show", "w1", "-o", "json"])["rebuild"].clone();
+    assert_eq!(read_request(), true);
     nix8s(&lab, &["apply", "--yes", "--plan", "../saved.plan"], 0);
+    assert_eq!(read_request(), false);
     assert_eq!(read_chart(), chart);
 
     sh(&lab, "kubectl delete secret/word configmap/shop");
