@@ -175,6 +175,20 @@ fn an_interrupted_restore_does_not_restore_the_same_backup_twice() {
     assert!(list_steps(&restore(&mut world, "2025-12-01T00:00:00Z").plan).contains("restore-backup:cp1"));
 }
 
+/// A server that is set aside after it has joined the restarted etcd takes the quorum with it.
+#[test]
+fn a_server_without_data_is_set_aside_only_if_it_was_stopped_before_etcd_restarted() {
+    let mut world = stopped_cluster();
+    world.probe("cp2").datastore = false;
+    (world.probe("cp3").datastore, world.probe("cp3").distribution_state) = (false, false);
+    let recovery = recover(&mut world, &[], None).unwrap();
+    assert_snapshot!(list_steps(&recovery.plan), @"begin:cp1 begin:cp2 begin:cp3; stop-etcd:cp2; reset-etcd:cp1; checkpoint:cp1 checkpoint:cp2 checkpoint:cp3; set-aside:cp2; delete-nodes:cp1; finish:cp1 finish:cp2 finish:cp3");
+
+    let record = restore(&mut world, "2025-12-01T00:00:00Z").record.unwrap();
+    write_record(&mut world, &CONTROL_PLANES, record.at_stage(ProcedureStage::Committed));
+    assert_snapshot!(list_steps(&restore(&mut world, "2025-12-01T00:00:00Z").plan), @"stop-etcd:cp2; reset-etcd:cp1; set-aside:cp2; await-address:cp1; delete-nodes:cp1; fetch-kubeconfig:cp1");
+}
+
 #[test]
 fn an_approval_does_not_cover_a_plan_with_other_changes() {
     let mut world = stopped_cluster();
