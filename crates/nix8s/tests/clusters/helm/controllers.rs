@@ -25,6 +25,16 @@ metadata: { name: shared }
 # Each upgrade needs a new node port.
 spec: { type: NodePort, ports: [{ name: {{ .Values.hook }}, port: {{ len .Values.hook }} }] }
 ---
+apiVersion: v1
+kind: Service
+metadata: { name: promoted }
+# The first upgrade needs a cluster IP and a health check port. With an external IP, Helm does not wait for the load balancer.
+{{- if eq .Values.hook "test" }}
+spec: { type: ExternalName, externalName: example.invalid }
+{{- else }}
+spec: { type: LoadBalancer, loadBalancerClass: example.invalid/none, externalTrafficPolicy: Local, externalIPs: [192.0.2.1], ports: [{ port: 80 }] }
+{{- end }}
+---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata: { name: shared }
@@ -102,6 +112,10 @@ pub fn keep_what_is_written_during_hooks(lab: &Lab) {
     upgrade("pre-upgrade", "green", "Succeeded").succeeds();
     assert_eq!(read(), "green,pre-upgrade,,green");
     assert_eq!(read_random(), "green,green");
+    sh(
+        lab,
+        "kubectl get service/promoted -n shared -o json | jq -e '.spec | .clusterIP and .healthCheckNodePort > 29999'",
+    );
     upgrade("post-upgrade", "red", "Failed").exits_with(1);
     assert_eq!(read(), "red,pre-upgrade,red,red", "only the chart's own field is rolled back");
     assert_eq!(read_random(), "red,red");
