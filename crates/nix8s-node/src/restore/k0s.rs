@@ -7,6 +7,7 @@ use nix8s_core::model::Distribution;
 use nix8s_core::tool::on_node::ETCD_SCRIPT;
 
 use super::IS_ONLY_MEMBER_SCRIPT;
+use super::SNAPSHOT_AT_ONCE;
 use super::clean_keeping_data;
 use super::restore_authorities;
 use super::restore_etcd;
@@ -60,14 +61,14 @@ fn start_with_existing_data(machine: &Machine) -> Result<(), NodeError> {
 }
 
 /// A script that starts k0s's etcd without k0s, with `--force-new-cluster`, and stops etcd once the other members are removed.
-/// etcd listens on the same address as under k0s, so that the same commands reach it. Arguments: the machine's root directory, and
-/// the member's name.
+/// etcd listens on the same address as under k0s, so that the same commands reach it. Arguments: the machine's root directory,
+/// the member's name, and a further flag.
 const FORCE_NEW_CLUSTER_SCRIPT: &str = r#"
 export ETCDCTL_API=3
 pki=$1/var/lib/k0s/pki/etcd
 etcd=$1/var/lib/k0s/bin/etcd
 [ -x "$etcd" ] || etcd=etcd
-"$etcd" --name="$2" --data-dir="$1/var/lib/k0s/etcd" --force-new-cluster --log-level=warn \
+"$etcd" --name="$2" --data-dir="$1/var/lib/k0s/etcd" --force-new-cluster "--$3" --log-level=warn \
   --listen-client-urls=https://127.0.0.1:2379 --advertise-client-urls=https://127.0.0.1:2379 \
   --listen-peer-urls=https://127.0.0.1:2380 --client-cert-auth --peer-client-cert-auth \
   --trusted-ca-file="$pki/ca.crt" --cert-file="$pki/server.crt" --key-file="$pki/server.key" \
@@ -86,7 +87,7 @@ pub fn reset_etcd_membership(machine: &Machine, name: &str) -> Result<(), NodeEr
         format!("{ETCD_SCRIPT}is_alone() {{ {IS_ONLY_MEMBER_SCRIPT}; }}{FORCE_NEW_CLUSTER_SCRIPT}"),
         machine.resolve_path("/").display().to_string(),
     );
-    let forgot = machine.run(&["timeout", "600", "sh", "-c", &script, "sh", &root, name]);
+    let forgot = machine.run(&["timeout", "600", "sh", "-c", &script, "sh", &root, name, SNAPSHOT_AT_ONCE]);
     // k0s is started again even if that failed.
     start_with_existing_data(machine)?;
     forgot.map_err(|_| failed("etcd did not restart as a single-member cluster"))

@@ -12,6 +12,7 @@ use nix8s_core::value::redacted::Redacted;
 
 use super::POLL;
 use super::RESTART_TIMEOUT;
+use super::SNAPSHOT_AT_ONCE;
 use super::move_aside;
 use super::restore_etcd;
 use crate::archive;
@@ -126,13 +127,18 @@ pub fn reset_etcd_membership(machine: &Machine, snapshot: Option<&Path>) -> Resu
 /// Renders the k3s configuration file for an attempt to reset the cluster.
 fn render_reset_settings(snapshot: Option<&Path>, attempt: usize) -> String {
     let mut settings = serde_json::json!({ "cluster-reset": true });
-    if let Some(snapshot) = snapshot {
-        settings["cluster-reset-restore-path"] = snapshot.display().to_string().into();
+    let mut flags = Vec::new();
+    match snapshot {
+        Some(snapshot) => settings["cluster-reset-restore-path"] = snapshot.display().to_string().into(),
+        None => flags.push(SNAPSHOT_AT_ONCE),
     }
     // With k3s's timers, the only member waits up to five seconds before it elects itself. Later attempts do without etcd's
     // defaults, which may be too short for a slow disk, or may conflict with the user's own flags.
     if attempt == 0 {
-        settings["etcd-arg"] = serde_json::json!(["heartbeat-interval=100", "election-timeout=1000"]);
+        flags.extend(["heartbeat-interval=100", "election-timeout=1000"]);
+    }
+    if !flags.is_empty() {
+        settings["etcd-arg"] = flags.into();
     }
     settings.to_string()
 }
@@ -196,6 +202,10 @@ mod tests {
     #[test]
     fn only_the_first_attempt_shortens_the_election() {
         assert!(render_reset_settings(None, 0).contains("election-timeout"));
+        assert_eq!(
+            render_reset_settings(None, 1),
+            r#"{"cluster-reset":true,"etcd-arg":["snapshot-count=1"]}"#
+        );
         let retry = render_reset_settings(Some(Path::new("/snapshot")), 1);
         assert_eq!(retry, r#"{"cluster-reset":true,"cluster-reset-restore-path":"/snapshot"}"#);
     }

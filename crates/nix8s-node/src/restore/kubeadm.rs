@@ -11,6 +11,7 @@ use nix8s_core::tool::on_node::ETCD_SCRIPT;
 
 use super::IS_ONLY_MEMBER_SCRIPT;
 use super::RESTART_TIMEOUT;
+use super::SNAPSHOT_AT_ONCE;
 use super::clean_keeping_data;
 use super::restore_authorities;
 use super::restore_etcd;
@@ -83,17 +84,11 @@ pub fn reset_etcd_membership(machine: &Machine) -> Result<(), NodeError> {
     let text = fs::read_to_string(machine.resolve_path(MANIFEST)).map_err(cannot)?;
     let usual: String = text
         .lines()
-        .filter(|line| line.trim() != FORCE_NEW_CLUSTER_LINE)
+        .filter(|line| !line.trim_end().ends_with(FORCE_NEW_CLUSTER))
         .map(|line| format!("{line}\n"))
         .collect();
-    let ordered: String = usual
-        .lines()
-        .map(|line| match line.strip_suffix("- etcd") {
-            Some(indent) if indent.trim().is_empty() => format!("{line}\n{indent}{FORCE_NEW_CLUSTER_LINE}\n"),
-            _ => format!("{line}\n"),
-        })
-        .collect();
-    if ordered == usual {
+    let ordered: String = usual.lines().map(add_reset_flags).collect();
+    if !usual.lines().any(|line| line.trim_start() == "- etcd") {
         return Err(failed(format!("{MANIFEST} does not start etcd as kubeadm configures it")));
     }
     let begin = |manifest: &str| {
@@ -109,6 +104,19 @@ pub fn reset_etcd_membership(machine: &Machine) -> Result<(), NodeError> {
     wait_for_etcd(machine, IS_HEALTHY_SCRIPT)
 }
 
+/// Returns a line of etcd's manifest, followed by the flags that a reset needs there. Each added line ends with
+/// [`FORCE_NEW_CLUSTER`], by which it is removed after an interruption.
+fn add_reset_flags(line: &str) -> String {
+    let (indent, item) = line.split_at(line.len() - line.trim_start().len());
+    let snapshot = format!("{indent}- --{SNAPSHOT_AT_ONCE} # only with {FORCE_NEW_CLUSTER}\n");
+    match item {
+        "- etcd" => format!("{line}\n{indent}- {FORCE_NEW_CLUSTER}\n{snapshot}"),
+        // The last value of a flag wins.
+        _ if item.starts_with("- --snapshot-count=") => format!("{line}\n{snapshot}"),
+        _ => format!("{line}\n"),
+    }
+}
+
 /// Stops a control plane pod. The pod stays stopped as long as the kubelet is stopped.
 ///
 /// The API server must be killed whenever etcd is restarted. Without etcd, it accepts connections but does not answer, so the
@@ -119,8 +127,8 @@ fn stop_static_pod(machine: &Machine, program: &str, signal: &str) -> Result<(),
     machine.run(&["sh", "-c", END, "sh", program, signal])
 }
 
-/// The flag that removes the other etcd members, as a line of the manifest.
-const FORCE_NEW_CLUSTER_LINE: &str = "- --force-new-cluster";
+/// The flag that removes the other etcd members.
+const FORCE_NEW_CLUSTER: &str = "--force-new-cluster";
 
 /// A shell command that succeeds when etcd answers, and the etcd process with `--force-new-cluster` has ended.
 const IS_HEALTHY_SCRIPT: &str =

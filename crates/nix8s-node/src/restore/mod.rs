@@ -290,6 +290,10 @@ pub fn print_etcd_log_end(machine: &Machine) -> Result<(), NodeError> {
     Ok(())
 }
 
+/// The etcd flag that makes a reset write a Raft snapshot, so that later members copy the database instead of the log. Before etcd
+/// 3.5.22, `--force-new-cluster` drops log entries that the member has applied, and those members would lack acknowledged writes.
+const SNAPSHOT_AT_ONCE: &str = "snapshot-count=1";
+
 /// Makes this machine the only member of etcd.
 pub fn continue_as_only_member(
     machine: &Machine,

@@ -260,23 +260,29 @@ pub fn is_well_with_waits(lab: &Lab, nodes: &[&str], version: &str, kinds: &[&st
     assert_eq!(seen.lines().count(), nodes.len(), "{seen}");
 }
 
-/// The members of etcd, which all have a vote, by the names of their nodes, according to the first control plane that answers.
+/// Runs etcdctl on the first control plane that answers.
 #[track_caller]
-pub fn voters(lab: &Lab) -> Vec<String> {
-    const LIST: &str = r#"
+pub fn ask_etcd(lab: &Lab, arguments: &str) -> Value {
+    const ASK: &str = r#"
         PATH=$PATH:/run/current-system/sw/bin
         for keys in /var/lib/rancher/k3s/server/tls/etcd:server-ca:client /etc/kubernetes/pki/etcd:ca:healthcheck-client \
           /var/lib/k0s/pki/etcd:ca:server; do
           folder=${keys%%:*} keys=${keys#*:}
           [ -e "$folder/${keys#*:}.key" ] || continue
           exec etcdctl --cacert="$folder/${keys%:*}.crt" --cert="$folder/${keys#*:}.crt" --key="$folder/${keys#*:}.key" \
-            --endpoints=https://127.0.0.1:2379 member list --write-out=json
+            --endpoints=https://127.0.0.1:2379 $1 --write-out=json
         done; exit 1"#;
-    let listed = lab.hosts().filter(|host| host.name().contains("cp")).find_map(|host| {
-        let ran = host.run(&["sh", "-c", LIST]);
+    let answer = lab.hosts().filter(|host| host.name().contains("cp")).find_map(|host| {
+        let ran = host.run(&["sh", "-c", ASK, "sh", arguments]);
         (ran.code == 0).then_some(ran.stdout)
     });
-    let listed: Value = serde_json::from_str(&listed.expect("a control plane answers")).unwrap();
+    serde_json::from_str(&answer.expect("a control plane answers")).unwrap()
+}
+
+/// The members of etcd, which all have a vote, by the names of their nodes, according to the first control plane that answers.
+#[track_caller]
+pub fn voters(lab: &Lab) -> Vec<String> {
+    let listed = ask_etcd(lab, "member list");
     let members = listed["members"].as_array().unwrap();
     assert!(members.iter().all(|member| member["isLearner"] != true), "{listed:#}");
     let mut names: Vec<String> = members

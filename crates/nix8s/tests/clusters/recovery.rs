@@ -14,6 +14,7 @@ use crate::interrupted::kill_procedure_at;
 use crate::interrupted::move_to_another_computer;
 use crate::interrupted::read_finishing_command;
 use crate::real::apply;
+use crate::real::ask_etcd;
 use crate::real::assert_plan_waits;
 use crate::real::edit;
 use crate::real::install;
@@ -157,11 +158,15 @@ fn restore_with_interruptions(lab: &Lab) -> String {
     output
 }
 
+const LIST_RAFT_SNAPSHOTS: &str =
+    "cd /var/lib; find etcd k0s/etcd rancher/k3s/server/db/etcd -name '*.snap' | sort";
+
 /// Two of three control planes are permanently lost: the third one continues with all data.
 pub fn comes_back_from_one_member(lab: &Lab, nodes: &[&str], distribution: Distribution) {
     kubectl(lab, &["create", "configmap", "written-last"]);
     lab.host("cp1").power_off();
     lab.host("cp2").power_off();
+    let snapshots = lab.host("cp3").sh(LIST_RAFT_SNAPSHOTS);
     let transcript = nix8s(lab, &["recover", "prod", "--confirm", "prod"], 1);
     assert!(transcript.contains("nix8s recover prod --lost prod-cp1 --lost prod-cp2"), "{transcript}");
     let recover = ["recover", "prod", "--lost", "cp1", "--lost", "cp2", "--confirm", "prod"];
@@ -183,6 +188,9 @@ pub fn comes_back_from_one_member(lab: &Lab, nodes: &[&str], distribution: Distr
         kubectl --kubeconfig $k get configmap written-last --output=name");
     assert_eq!(seen, "configmap/written-last", "{transcript}");
     assert_eq!(output.status.code(), Some(0), "{transcript}");
+    // An etcd before 3.5.22 gives the others all data only through a Raft snapshot.
+    assert_ne!(cp3.sh(LIST_RAFT_SNAPSHOTS), snapshots);
+    cp3.sh("! grep -rsE 'snapshot-count(=|: )1\\b' /etc/kubernetes/manifests /var/lib/rancher/k3s/server/db/etcd/config | grep .");
     // The others return with their old data, one at a time, and join.
     for name in ["cp1", "cp2"] {
         lab.host(name).power_on();
@@ -193,6 +201,19 @@ pub fn comes_back_from_one_member(lab: &Lab, nodes: &[&str], distribution: Distr
     nix8s(lab, &["apply", "--yes"], 0);
     is_well(lab, nodes, &distribution.node_version(FIRST));
     runs(lab);
+    // k0s's members serve clients only on their loopback addresses.
+    if distribution != Distribution::K0s {
+        assert_members_agree(lab);
+    }
+}
+
+/// Healthy members have had different data after `--force-new-cluster` (etcd, issue 14009).
+fn assert_members_agree(lab: &Lab) {
+    let revision = revision(lab);
+    let members = ask_etcd(lab, &format!("endpoint hashkv --cluster --rev={revision}"));
+    let hashes: Vec<u64> =
+        members.as_array().unwrap().iter().map(|member| member["HashKV"]["hash"].as_u64().unwrap()).collect();
+    assert_eq!(hashes, [hashes[0]; 3], "{members:#}");
 }
 
 #[test]
