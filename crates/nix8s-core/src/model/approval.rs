@@ -60,7 +60,7 @@ impl Task {
 pub struct Approval {
     /// Machines that may be erased again, and which of their disks (`--erase`).
     pub erase: BTreeMap<MachineName, EraseScope>,
-    /// Whether machines that were never provisioned may be erased, whatever runs on them (`--erase all-new`).
+    /// Whether machines that were never provisioned may be erased, unless they have Kubernetes (`--erase all-new`).
     pub erase_all_new: bool,
     /// New machines whose disks the plan may offer to erase, as long as they show no sign of belonging to a cluster. The user must
     /// confirm each such disk at a terminal.

@@ -8,6 +8,9 @@ use nix8s_core::model::EraseScope;
 use nix8s_core::model::Provisioner;
 use nix8s_core::model::hardware::Disk;
 use nix8s_core::model::hardware::DiskContent;
+use nix8s_core::planner::plan::Purpose;
+use nix8s_core::planner::plan::Remedy;
+use nix8s_core::planner::plan::list_violations;
 use nix8s_core::state::observed::IdentityMark;
 use nix8s_core::state::observed::Known;
 use nix8s_core::state::observed::ObservedMachine;
@@ -160,6 +163,31 @@ fn row_9_another_system_needs_approval() {
     for provisioner in [Provisioner::Manual, Provisioner::NixosRebuild] {
         world.machine("w1").provisioner = provisioner;
         assert!(about_w1(&world).starts_with("- WrongSystem: w1 runs Debian GNU/Linux 12, which"));
+    }
+}
+
+#[test]
+fn a_machine_with_any_sign_of_kubernetes_is_not_new() {
+    let nixos = Os::NixOs { release: "26.05".to_owned() };
+    for os in [nixos.clone(), Os::Foreign("Debian".to_owned()), Os::Installer] {
+        for signs in [(true, false, false), (false, true, false), (false, false, true)] {
+            let mut world = blank(K3s, &["cp1", "w1"]);
+            (world.approval.erase_all_new, world.approval.offered) = (true, [name("w1")].into());
+            world.probe("w1").os = os.clone();
+            let as_new = world.plan();
+            let probe = world.probe("w1");
+            (probe.kubelet, probe.datastore, probe.distribution_state) = signs;
+            assert!(!list_violations(&world.cluster, &world.seen, &as_new, &world.approval).is_empty());
+
+            let plan = world.plan();
+            assert!(plan.steps.iter().all(|step| step.id != "install:w1"), "{}", show(&plan));
+            let wait = plan.waits.iter().find(|wait| wait.machine == Some(name("w1"))).unwrap();
+            assert_eq!(wait.remedies[0] == Remedy::Adopt, os == nixos, "{}", wait.text);
+
+            world.approval.erase.insert(name("w1"), EraseScope::Foreign);
+            let install = world.plan().steps.into_iter().find(|step| step.id == "install:w1").unwrap();
+            assert!(matches!(install.purpose, Purpose::EraseEndsKubernetes { .. }));
+        }
     }
 }
 

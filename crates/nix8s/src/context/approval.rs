@@ -29,7 +29,7 @@ pub struct ApprovalArgs {
     #[arg(long = "node", value_name = "NODE", add = ArgValueCandidates::new(complete::list_machines))]
     nodes: Vec<String>,
     /// Approve erasing disks: NODE (system and etcd disks), NODE:foreign (even if they hold another system's data),
-    /// NODE:all (data disks too), or all-new (every machine that was never installed); may be repeated
+    /// NODE:all (data disks too), or all-new (every machine that was never installed, and has no Kubernetes); may be repeated
     #[arg(long, value_name = "WHAT", add = ArgValueCandidates::new(complete::list_erase_values))]
     erase: Vec<String>,
     /// Approve the pending removal of this machine, even if `policy.remove` is off; may be repeated

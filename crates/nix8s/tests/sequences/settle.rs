@@ -226,6 +226,7 @@ impl Play<'_> {
                 return None;
             }
             Remedy::Apply
+            | Remedy::Adopt
             | Remedy::Renumber { .. }
             | Remedy::StartOn { .. }
             | Remedy::ShutDown { .. }

@@ -17,6 +17,7 @@ sentences! {
     SecretsAreMissing { count: usize } "{count} secrets of the cluster do not exist yet";
     EraseIsNamed { os: String } "you approved the erasure; the machine was installed before and runs {os}";
     EraseIsAllowed { os: String } "the machine runs {os}, and its disks may hold data";
+    EraseEndsKubernetes { os: String } "you approved the erasure; the machine runs {os}, and loses the data of its Kubernetes cluster";
     IsNew { os: String } "it is new, and runs {os} from its image";
     DisksAreFree { os: String } "it runs {os} and its disks are unused";
     InstallationWasBrokenOff { os: String } "it runs {os}; its installation was interrupted before the first boot";

@@ -151,6 +151,12 @@ add_upkeep_reasons! {
     [NeedsErase] DisksAreUsed { name: MachineName, content: String }
         "the disks of {name} contain {content}: erase them with {}" => EraseForeign { machine: name };
     [NeedsErase] RunsSomethingElse { name: MachineName, os: String } "{name} runs {os}: erase it with {}" => EraseNew { machine: name };
+    [NeedsErase] RunsKubernetes { name: MachineName }
+        "{name} already belongs to a Kubernetes cluster. To keep that cluster, {}. To destroy the machine's data instead, erase it with {}"
+        => Adopt, Erase { machine: name };
+    [NeedsErase] RunsKubernetesWithoutNixos { name: MachineName, os: String }
+        "{name} already belongs to a Kubernetes cluster, and runs {os}, but only NixOS can be adopted: move its data away, remove it from that \
+         cluster, and then erase it with {}" => Erase { machine: name };
     [NeedsErase] IsLaidOutOtherwise { name: MachineName, key: String, wanted: String, is: String }
         "`{key}` of {name} is {wanted} in the configuration, but was {is} at installation: undo the change, or erase and reinstall the machine \
          with {}. Until then, the machine is not updated" => Reinstall { machine: name };

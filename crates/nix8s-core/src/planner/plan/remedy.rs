@@ -54,6 +54,7 @@ sentences! {
     AllowByPolicy { key: String } "set `policy.{key}: true`, or run `nix8s apply` on a terminal without --yes";
     AllowOutage "set `policy.interrupt: true`, or add control planes";
     AcceptOutage { workload: String } "add `{workload}` to `gates.workloads.acceptOutage`";
+    Adopt "adopt the machine: set `provisioner: nixos-rebuild` and `install.enable: false`, and follow the guide \"Adopt existing machines and clusters\"";
     KeepConfigured "add the missing members to the configuration again";
     SetVersion { version: String } "set the version to {version}";
     Skip { machine: String } "set `skip: true` for {machine}";

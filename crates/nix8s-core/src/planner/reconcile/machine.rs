@@ -52,7 +52,9 @@ pub(super) fn plan(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>) {
                 false => out.add_note(view.name, reason),
             }
             // The user should learn what is wrong with a new machine before deciding to erase it.
-            let is_new = view.situation == Situation::NeedsErase && !view.was_provisioned();
+            let is_new = view.situation == Situation::NeedsErase
+                && !view.was_provisioned()
+                && !view.holds_kubernetes();
             if is_new
                 && cx.is_selected(view.name)
                 && view.wanted.is_some()
@@ -106,10 +108,11 @@ fn plan_installation(
     let again = view.is_half_installed(cx.cluster);
     let existed = view.was_provisioned() || (super::assessment::situation::is_installed(view) && !again);
     let is_new = super::assessment::situation::is_new(view, cx);
-    let erases = existed || (scope != EraseScope::System && !is_new);
+    let erases = existed || view.holds_kubernetes() || (scope != EraseScope::System && !is_new);
     let risk = if erases { Risk::Erases } else { Risk::None };
     let os = view.describe_os();
     let reason = match (existed, scope) {
+        (false, _) if view.holds_kubernetes() => Purpose::EraseEndsKubernetes { os },
         (true, _) => Purpose::EraseIsNamed { os },
         (false, EraseScope::System) if again => Purpose::InstallationWasBrokenOff { os },
         (false, EraseScope::System) => Purpose::DisksAreFree { os },

@@ -29,7 +29,7 @@ pub struct ExpectedMachine {
     pub cluster: String,
     /// The identity mark that the machine may have; `None` for a machine that was never provisioned.
     pub mark: Option<IdentityMark>,
-    /// Whether the machine may have any identity mark, because the user has named it with `--erase`.
+    /// Whether the machine may have any identity mark, or run Kubernetes, because the user has named it with `--erase`.
     pub any_mark: bool,
 }
 
@@ -48,6 +48,12 @@ impl ExpectedMachine {
         }
         if !self.any_mark && found.mark.is_some() && found.mark != self.mark {
             differs.push("this machine already has a nix8s installation".to_owned());
+        }
+        let has_kubernetes = found.kubelet || found.datastore || found.distribution_state;
+        if !self.erase.is_empty() && !self.any_mark && has_kubernetes {
+            differs.push(
+                "this machine belongs to a Kubernetes cluster, and `--erase` does not name it".to_owned(),
+            );
         }
         // `foreign` gives up the data of another cluster. No approval of an installation gives up this cluster's data.
         let is_ours = found.mark.as_ref().is_some_and(|mark| mark.cluster == self.cluster);
@@ -181,6 +187,15 @@ mod tests {
         assert_eq!(expected().list_differences(&marked), ["this machine already has a nix8s installation"]);
         assert!(ExpectedMachine { any_mark: true, ..expected() }.list_differences(&marked).is_empty());
         assert!(ExpectedMachine { mark: Some(mark()), ..expected() }.list_differences(&marked).is_empty());
+    }
+
+    #[test]
+    fn a_machine_with_kubernetes_is_erased_only_by_name_and_can_be_adopted() {
+        let worker = Probe { kubelet: true, ..found(hardware(disk("S1", DiskContent::Foreign)), None) };
+        let as_new = ExpectedMachine { foreign: true, ..expected() };
+        assert_eq!(as_new.list_differences(&worker).len(), 1);
+        assert!(ExpectedMachine { any_mark: true, ..as_new.clone() }.list_differences(&worker).is_empty());
+        assert!(ExpectedMachine { erase: Vec::new(), ..as_new }.list_differences(&worker).is_empty());
     }
 
     #[test]

@@ -152,6 +152,12 @@ impl Check<'_> {
                 format!("{machine} would be erased again without approval"),
             );
         }
+        let has_kubernetes =
+            self.probe(machine).is_some_and(|it| it.kubelet || it.datastore || it.distribution_state);
+        if has_kubernetes && named.is_none() {
+            let text = format!("{machine} belongs to a Kubernetes cluster, and no approval names it");
+            self.report_violation(Rule::NeverErasedTwice, &step.id, text);
+        }
         if let Some(uuid) = provisioned.and_then(|p| p.uuid.as_ref())
             && *uuid != hardware.uuid
         {

@@ -113,6 +113,13 @@ pub fn classify_machine(view: &MachineFacts<'_>, class: ChangeClass, cx: &Facts<
         Os::NixOs { .. } => classify_member(view, class, cx),
     };
     match situation {
+        // No approval for new machines covers a member of a cluster that another tool has installed.
+        Situation::Provision(_)
+            if Rule::NeverErasedTwice
+                .forbids(view.holds_kubernetes() && cx.approved_erase_scope(view.name).is_none()) =>
+        {
+            Situation::NeedsErase
+        }
         Situation::Provision(_) => postpone_erasure(view, cx).unwrap_or(situation),
         _ => situation,
     }
@@ -219,10 +226,11 @@ fn may_erase_unnamed(view: &MachineFacts<'_>, cx: &Facts<'_>) -> bool {
     cx.approval.erase_all_new || is_new(view, cx) || is_offered
 }
 
-/// Whether nix8s created the machine with Terraform or Lima, and has installed nothing on it yet.
+/// Whether nix8s created the machine with Terraform or Lima, and nothing has been installed on it yet.
 pub fn is_new(view: &MachineFacts<'_>, cx: &Facts<'_>) -> bool {
     cx.seen.created.machines.get(view.name).is_some_and(|machine| machine.is_managed)
         && !view.was_provisioned()
+        && !view.holds_kubernetes()
 }
 
 /// Whether the machine's disks contain an installation by nix8s, judging by the mark or by the disk layout. The layout counts

@@ -207,6 +207,17 @@ pub fn is_in_first_boot(view: &MachineView<'_>, cx: &Machines<'_>) -> bool {
 fn explain_needed_erasure(view: &MachineView<'_>, cx: &Machines<'_>) -> Reason {
     let (name, os) = (view.name.clone(), view.describe_os());
     let mark = view.probe.and_then(|p| p.mark.as_ref());
+    // This comes before any advice about disks, which only matters once the user has decided against keeping the cluster.
+    if view.holds_kubernetes()
+        && mark.is_none()
+        && !view.was_provisioned()
+        && cx.approved_erase_scope(view.name).is_none()
+    {
+        return match view.probe.and_then(|probe| probe.os.nixos_release()) {
+            Some(_) => Reason::RunsKubernetes { name },
+            None => Reason::RunsKubernetesWithoutNixos { name, os },
+        };
+    }
     // A machine that still has its system should rather be booted from its disk.
     let is_to_be_erased = mark.is_none() || cx.approved_erase_scope(view.name).is_some();
     if let Some(reason) = super::disk::find_doubtful_disk(cx, view).filter(|_| is_to_be_erased) {
