@@ -1,11 +1,19 @@
 //! Machines that replace others: a member is removed only after its replacement has joined.
 
+use std::sync::Arc;
+
 use nix8s_core::model::Distribution::K3s;
 use nix8s_core::model::EraseScope;
+use nix8s_core::model::Parts;
+use nix8s_core::model::Provisioner;
 use nix8s_core::model::Transition;
+use nix8s_core::planner::plan::ReasonKind;
 use nix8s_core::state::effect::Effect;
 use nix8s_core::state::history::Occurrences;
+use nix8s_core::state::hold::HeldMachine;
+use nix8s_core::state::hold::Hold;
 use nix8s_core::state::observed::Known;
+use nix8s_core::state::observed::Os;
 
 use crate::world::*;
 
@@ -99,4 +107,29 @@ fn machines_are_reinstalled_one_after_the_other() {
     }
     let then = ["cp2", "w2"].map(|who| leaves(&world, who));
     assert_eq!(then, [false, false], "{}", world.planned());
+}
+
+#[test]
+fn a_new_machine_does_not_get_the_change_that_its_kind_has_rolled_back() {
+    let mut world = replaced(&[], &["cp2", "w2"]);
+    world.machine("cp1").parts = Arc::new(Parts::from_fn(|_| "faulty".to_owned()));
+    world.evaluate("a");
+    let machines = ["cp1", "w1"].map(|machine| {
+        let instead_of = [world.seen.wanted.as_option().unwrap()[&name(machine)].path.clone()].into();
+        (name(machine), HeldMachine { system: world.probe(machine).running.clone().unwrap(), instead_of })
+    });
+    world.seen.history.hold = Some(Hold { run: 1, at: now(), machines: machines.into() }.into());
+    world.seen.apply_hold();
+    let list_refused = |world: &World| {
+        let waits =
+            world.plan().waits.into_iter().filter(|it| it.kind == ReasonKind::WouldGetRolledBackSystem);
+        Vec::from_iter(waits.filter_map(|wait| wait.machine))
+    };
+    assert_eq!(list_refused(&world), [name("cp2")]);
+    assert!(world.planned().contains("install:w2") && !world.planned().contains("install:cp2"));
+    // Nothing shows whether the change reaches a template that no held machine has.
+    world.machine("w2").templates = vec!["other".to_owned()];
+    world.machine("w2").provisioner = Provisioner::NixosRebuild;
+    world.probe("w2").os = Os::NixOs { release: "26.05".to_owned() };
+    assert_eq!(list_refused(&world), [name("cp2"), name("w2")]);
 }

@@ -137,6 +137,8 @@ macro_rules! add_upkeep_reasons {
     [AsAsked] IsHeld { cluster: String, run: u32, date: Day }
         "{cluster} is held at the systems of run {run} ({date}) until you change a machine's configuration, or run {}"
         => ReleaseHold { cluster: cluster };
+    [AsAsked] IsNotHeld { name: MachineName }
+        "{name} took no part in the rollback, and gets its configured system, which may have the change that was rolled back";
     [Refused] WouldGetRolledBackSystem { name: MachineName, cluster: String }
         "{name} cannot be installed now, because it would get the system that was rolled back: correct the configuration, or run {}"
         => ReleaseHold { cluster: cluster };

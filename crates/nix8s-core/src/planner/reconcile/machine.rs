@@ -1,10 +1,12 @@
 //! machine: installs machines without a system, adopts those that have one, and reports why others wait.
 
+use super::assessment::change::ChangeClass;
 use super::assessment::context::PlanContext;
 use super::assessment::disk::check_required_disks;
 use super::assessment::disk::find_unresolved_rule;
 use super::assessment::disruption::check_local_volumes;
 use super::assessment::hardware::find_install_block;
+use super::assessment::hardware::is_configuration_rolled_back;
 use super::assessment::situation::Situation;
 use super::assessment::view::MachineView;
 use super::builder::PlanBuilder;
@@ -73,6 +75,13 @@ pub(super) fn plan(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>) {
         match view.situation {
             Situation::Provision(scope) => plan_installation(cx, view, machine, scope, out),
             Situation::Adopt => plan_adoption(cx, view, out),
+            Situation::Join | Situation::Orphan | Situation::Update | Situation::NotReady => {
+                let is_held =
+                    cx.seen.history.hold.as_ref().is_some_and(|it| it.machines.contains_key(view.name));
+                if !is_held && view.class != ChangeClass::Same && is_configuration_rolled_back(cx, view) {
+                    out.add_wait(Some(view.name), Reason::IsNotHeld { name: view.name.clone() });
+                }
+            }
             _ => {}
         }
     }
@@ -172,6 +181,10 @@ fn plan_adoption(cx: &PlanContext<'_>, view: &MachineView<'_>, out: &mut PlanBui
     let name = view.name;
     if !cx.is_selected(name) {
         return out.add_wait(Some(name), Reason::WouldBeTakenOver { name: name.clone() });
+    }
+    if !view.was_provisioned() && is_configuration_rolled_back(cx, view) {
+        let cluster = cx.cluster.name.to_string();
+        return out.add_wait(Some(name), Reason::WouldGetRolledBackSystem { name: name.clone(), cluster });
     }
     let Some(probe) = view.probe else { return };
     let installation = match &view.history.provisioned {

@@ -6,6 +6,7 @@ use crate::planner::fit::find_misfits;
 use crate::planner::plan::MisfitList;
 use crate::planner::plan::Reason;
 use crate::state::build_location::is_built_on_machine;
+use crate::state::hold::HeldMachine;
 
 /// Finds a reason why the machine would not boot or be reachable after an installation (rule 19).
 pub fn find_install_block(cx: &Facts<'_>, view: &MachineView<'_>) -> Option<Reason> {
@@ -24,9 +25,8 @@ pub fn find_install_block(cx: &Facts<'_>, view: &MachineView<'_>) -> Option<Reas
         return Some(Reason::PlatformNeedsNewerKubernetes { name, platform, oldest });
     }
     let Some(system) = view.wanted else { return Some(Reason::IsNotEvaluated { name }) };
-    // Only the configured system can be built, and the user has rolled that system back.
-    let held = cx.seen.history.hold.as_ref().and_then(|hold| hold.machines.get(view.name));
-    if held.is_some_and(|held| held.instead_of.iter().any(|configured| *configured != held.system.path)) {
+    // Only the configured system can be built.
+    if is_configuration_rolled_back(cx, view) {
         return Some(Reason::WouldGetRolledBackSystem { name, cluster: cx.cluster.name.to_string() });
     }
     // nixos-anywhere builds the flake's `nixosConfigurations`, which have the configured version.
@@ -40,4 +40,22 @@ pub fn find_install_block(cx: &Facts<'_>, view: &MachineView<'_>) -> Option<Reas
         Some(_) => Reason::DoesNotFitAlone { name, misfits, member: machine.member.to_string() },
         None => Reason::DoesNotFit { name, misfits },
     })
+}
+
+/// Whether the configured system of a machine has a change that the user has rolled back, or may have such a change. A machine that the
+/// hold does not know is judged by the held machines of its template and role, or else by all held machines.
+pub fn is_configuration_rolled_back(cx: &Facts<'_>, view: &MachineView<'_>) -> bool {
+    let (Some(hold), Some(machine)) = (&cx.seen.history.hold, view.machine) else { return false };
+    let went_back =
+        |held: &HeldMachine| held.instead_of.iter().any(|configured| *configured != held.system.path);
+    if let Some(held) = hold.machines.get(view.name) {
+        return went_back(held);
+    }
+    let alike = cx
+        .cluster
+        .machines
+        .values()
+        .filter(|it| (it.role, &it.templates) == (machine.role, &machine.templates));
+    let mut alike = alike.filter_map(|it| hold.machines.get(&it.name)).peekable();
+    if alike.peek().is_some() { alike.any(went_back) } else { hold.machines.values().any(went_back) }
 }
