@@ -133,3 +133,24 @@ fn a_new_machine_does_not_get_the_change_that_its_kind_has_rolled_back() {
     world.probe("w2").os = Os::NixOs { release: "26.05".to_owned() };
     assert_eq!(list_refused(&world), [name("cp2"), name("w2")]);
 }
+
+#[test]
+fn a_dead_control_plane_is_not_installed_with_a_version_that_cannot_join() {
+    for has_left in [false, true] {
+        let mut world = ready(K3s, &["cp1", "cp2", "cp3"]);
+        *world.probe("cp2") = blank(K3s, &["cp2"]).probe("cp2").clone();
+        world.node("cp2").ready = false;
+        world.unhealthy("cp2");
+        if has_left {
+            world.not_joined("cp2");
+            world.history("cp2").transitions.insert(Transition::Join, Occurrences { count: 1, last: now() });
+        }
+        world.approval.erase.insert(name("cp2"), EraseScope::System);
+        let installs = |world: &World| (world.planned() + &world.foreseen().concat()).contains("install:cp2");
+        assert!(installs(&world), "{}", world.planned());
+        world.cluster.version = "v1.35.1".parse().unwrap();
+        world.evaluate("a");
+        assert!(!installs(&world), "{}", world.planned());
+        assert!(world.plan().waits.iter().any(|wait| wait.kind == ReasonKind::ReturnsBeforeUpgrade));
+    }
+}

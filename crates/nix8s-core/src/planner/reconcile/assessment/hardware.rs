@@ -1,15 +1,18 @@
 //! Whether the system of a machine, or its hardware, blocks its installation.
 
 use super::facts::Facts;
+use super::joining::check_return_version;
+use super::machines::Machines;
 use super::view::MachineView;
 use crate::planner::fit::find_misfits;
 use crate::planner::plan::MisfitList;
 use crate::planner::plan::Reason;
 use crate::state::build_location::is_built_on_machine;
 use crate::state::hold::HeldMachine;
+use crate::state::roster::Standing;
 
-/// Finds a reason why the machine would not boot or be reachable after an installation (rule 19).
-pub fn find_install_block(cx: &Facts<'_>, view: &MachineView<'_>) -> Option<Reason> {
+/// Finds a reason why the machine would not boot or be reachable after an installation (rule 19), or could not join again.
+pub fn find_install_block(cx: &Machines<'_>, view: &MachineView<'_>) -> Option<Reason> {
     let machine =
         view.machine.filter(|machine| machine.install && machine.provisioner.uses_nixos_anywhere())?;
     let name = view.name.clone();
@@ -28,6 +31,12 @@ pub fn find_install_block(cx: &Facts<'_>, view: &MachineView<'_>) -> Option<Reas
     // Only the configured system can be built.
     if is_configuration_rolled_back(cx, view) {
         return Some(Reason::WouldGetRolledBackSystem { name, cluster: cx.cluster.name.to_string() });
+    }
+    if view.is_configured_as_control_plane()
+        && (view.is_control_plane_node() || view.standing == Standing::Returning)
+        && let Some(reason) = check_return_version(cx, view, &cx.seen.wanted_version)
+    {
+        return Some(reason);
     }
     // nixos-anywhere builds the flake's `nixosConfigurations`, which have the configured version.
     let (step, target) = (&cx.seen.wanted_version, &cx.cluster.version);

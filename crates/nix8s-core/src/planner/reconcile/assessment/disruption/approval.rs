@@ -17,8 +17,8 @@ use crate::planner::reconcile::assessment::disk::check_required_disks;
 use crate::planner::reconcile::assessment::disk::find_unresolved_rule;
 use crate::planner::reconcile::assessment::foundation::is_endpoint;
 use crate::planner::reconcile::assessment::hardware::find_install_block;
-use crate::planner::reconcile::assessment::joining::check_return_version;
 use crate::state::observed::NodeState;
+use crate::state::roster::Standing;
 
 /// How many machines would be affected, if that exceeds the limit.
 pub(super) fn count_affected_over_limit(cx: &Machines<'_>, candidates: &[Candidate<'_, '_>]) -> Option<u32> {
@@ -73,12 +73,8 @@ pub(super) fn check_user_approval(cx: &Machines<'_>, c: &Candidate<'_, '_>) -> O
     {
         return Some(reason);
     }
-    if view.situation == Situation::LeaveToErase
-        && view.is_control_plane_node()
-        && view.node.is_seen_as(|node| node.ready)
-        && let Some(reason) = check_return_version(cx, view, &cx.seen.wanted_version)
-    {
-        return Some(reason);
+    if let Some(other) = find_foreseen_return(cx, c) {
+        return Some(Reason::OtherComesBack { name, other: other.clone() });
     }
     // The installation is what was lost, so an installer on the same hardware does not contradict the user.
     if view.is_lost()
@@ -96,4 +92,17 @@ pub(super) fn check_user_approval(cx: &Machines<'_>, c: &Candidate<'_, '_>) -> O
         NodeState::Unknown => (view.is_lost() && cx.seen.history.initialized.is_some())
             .then_some(Reason::LeavesWhenApiAnswers { name }),
     }
+}
+
+/// A forecast ignores the quorum, so it would promise to upgrade the others while a control plane that is reinstalled has no vote.
+fn find_foreseen_return<'a>(cx: &Machines<'a>, c: &Candidate<'_, '_>) -> Option<&'a MachineName> {
+    if !(cx.foresee && c.control_plane && c.kind == Disruption::Version) {
+        return None;
+    }
+    let is_away = |view: &&MachineView<'a>| match view.situation {
+        Situation::LeaveToErase => !view.node.is_seen_as(|node| node.ready),
+        Situation::Provision(_) | Situation::Join => view.standing == Standing::Returning,
+        _ => false,
+    };
+    cx.views.values().filter(|view| view.is_configured_as_control_plane()).find(is_away).map(|view| view.name)
 }
