@@ -334,12 +334,23 @@ impl Disks {
 
     /// Whether a directory is on one of the data disks, judging by where the profile mounts them (`nix/disko`).
     pub fn is_on_data_disk(&self, directory: &str) -> bool {
-        let Some(rest) = directory.strip_prefix("/var/lib/nix8s-data/") else { return false };
-        let index = rest.split('/').next().and_then(|index| index.parse::<usize>().ok());
-        match self.layout.get("install.profile").map(String::as_str) {
+        Self::is_mounted_by(
+            self.layout.get("install.profile").map(String::as_str),
+            self.data.len(),
+            directory,
+        )
+    }
+
+    /// Whether a profile with this number of data disks has a directory on one of them.
+    pub(crate) fn is_mounted_by(profile: Option<&str>, count: usize, directory: &str) -> bool {
+        let Ok(rest) = std::path::Path::new(directory).strip_prefix("/var/lib/nix8s-data") else {
+            return false;
+        };
+        let index = rest.iter().next().and_then(|index| index.to_str()?.parse::<usize>().ok());
+        match profile {
             None => false,
-            Some("lvm" | "zfs") => !self.data.is_empty(),
-            Some(_) => index.is_some_and(|index| index < self.data.len()),
+            Some("lvm" | "zfs") => count > 0,
+            Some(_) => index.is_some_and(|index| index < count),
         }
     }
 

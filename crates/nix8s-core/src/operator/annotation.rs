@@ -180,7 +180,9 @@ pub fn find_approval_word(wait: &Wait) -> Option<String> {
         Reason::DisksAreUsed { name, .. } | Reason::MayHideUnrecordedData { name } => {
             format!("erase-foreign/{name}")
         }
-        Reason::HasLocalVolumes { name, .. } | Reason::VolumesAreUnknown { name } => {
+        Reason::HasLocalVolumes { name, .. }
+        | Reason::UnmountsVolumes { name, .. }
+        | Reason::VolumesAreUnknown { name } => {
             format!("lose-volumes/{name}")
         }
         Reason::DataDiskIsUsed { name, .. } => format!("erase-all/{name}"),

@@ -2,14 +2,18 @@
 
 use std::sync::Arc;
 
+use nix8s_core::model::Action;
 use nix8s_core::model::Distribution::K3s;
 use nix8s_core::model::EraseScope;
 use nix8s_core::model::HaMode;
 use nix8s_core::model::hardware::Disk;
+use nix8s_core::model::hardware::DiskContent;
+use nix8s_core::model::hardware::DiskRole;
 use nix8s_core::model::hardware::Equipment;
 use nix8s_core::planner::plan::ReasonKind;
 use nix8s_core::planner::plan::interruption::Interruption;
 use nix8s_core::planner::plan::interruption::list_interruptions;
+use nix8s_core::planner::plan::list_violations;
 use nix8s_core::planner::reconcile::forecast_steps;
 use nix8s_core::planner::reconcile::needs_workloads;
 use nix8s_core::state::effect::Effect;
@@ -375,4 +379,51 @@ fn a_silent_api_does_not_mean_that_a_worker_has_no_volumes() {
     );
     world.approval.lose_volumes = [name("w1")].into();
     assert!(world.has_step("install:w1"), "{}", world.planned());
+}
+
+#[test]
+fn a_system_without_the_disk_of_a_volume_needs_an_approval() {
+    for (profile, path, action, is_cut_off) in [
+        ("simple", Some("/var/lib/nix8s-data/0/db"), Action::Switch, true),
+        ("simple", Some("/var/lib/nix8s-data/0"), Action::Boot, true),
+        ("simple", Some("/var/lib/nix8s-data/1/db"), Action::Switch, false),
+        ("simple", Some("/var/lib/rancher/db"), Action::Switch, false),
+        ("simple", None, Action::Switch, true),
+        ("lvm", Some("/var/lib/nix8s-data"), Action::Switch, true),
+    ] {
+        let mut world = ready(K3s, &["cp1", "w1"]);
+        let lay_out = |count: &str| {
+            let keys = [("install.profile", profile), ("install.disks.data", count)];
+            Some(Arc::new(keys.map(|(key, value)| (key.to_owned(), value.to_owned())).into()))
+        };
+        world.machine("w1").action = action;
+        Arc::make_mut(&mut world.machine("w1").parts).rest = "without the disk".to_owned();
+        world.evaluate("a");
+        world.copy_all();
+        let Known::Known(wanted) = &mut world.seen.wanted else { unreachable!() };
+        wanted.get_mut(&name("w1")).unwrap().layout = lay_out("0");
+        world.probe("w1").running.as_mut().unwrap().layout = lay_out("1");
+        let disk = &mut world.probe("w1").hardware.disks[0];
+        (disk.content, disk.details.role) = (DiskContent::Managed, Some(DiskRole::System));
+        assert!(needs_workloads(&world.cluster, &world.seen, world.now, &world.approval));
+        world.workloads().error = Some("no answer".to_owned());
+        assert!(!world.has_step("switch:w1"));
+        world.workloads().error = None;
+
+        world.workloads().volumes = vec![LocalVolume {
+            claim: "shop/db".to_owned(),
+            machine: name("w1"),
+            path: path.map(str::to_owned),
+        }];
+        assert_eq!(world.has_wait(ReasonKind::UnmountsVolumes), is_cut_off, "{path:?}");
+        assert_eq!(world.has_step("switch:w1"), !is_cut_off, "{}", world.planned());
+        let unapproved = world.approval.clone();
+        world.approval.lose_volumes = [name("w1")].into();
+        let plan = world.plan();
+        assert_eq!(plan.running.unmounted_claims.len(), usize::from(is_cut_off));
+        assert_eq!(
+            list_violations(&world.cluster, &world.seen, &plan, &unapproved).len(),
+            usize::from(is_cut_off)
+        );
+    }
 }

@@ -58,6 +58,9 @@ pub struct Impact<'a> {
     /// The volume claims whose data is erased or removed with each machine.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     lost_claims: BTreeMap<&'a MachineName, Vec<&'a str>>,
+    /// The volume claims whose data disk each machine no longer mounts.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    unmounted_claims: BTreeMap<&'a MachineName, Vec<&'a str>>,
     /// The bundled components that get a new major version.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     major_changes: Vec<&'static MajorChange>,
@@ -73,6 +76,9 @@ pub fn assess_impact(view: View<'_>) -> Impact<'_> {
     let (running, effects) = (&view.plan.running, || steps().map(|step| &step.effect));
     impact.workloads = list_interruptions(view.cluster, &running.workloads, effects());
     impact.lost_claims = list_lost_claims(view.cluster, &running.workloads, effects());
+    let list_unmounted =
+        |name| Some((name, running.unmounted_claims.get(name)?.iter().map(String::as_str).collect()));
+    impact.unmounted_claims = with(EffectKind::Switch).into_iter().filter_map(list_unmounted).collect();
     impact.workloads_error = running.workloads.error.as_deref();
     if let Some(from) = running.version.as_ref().filter(|_| has_step(view, EffectKind::Switch)) {
         impact.major_changes = list_major_changes(view.cluster.distribution, from, &view.cluster.version);
@@ -215,6 +221,9 @@ fn describe_applications(impact: &Impact<'_>, detail: Detail) -> Vec<String> {
     let mut lines = Vec::from_iter(impact.workloads_error.map(describe_error));
     for (machine, claims) in &impact.lost_claims {
         lines.push(format!("the data of these volume claims is lost with {machine}: {}", list(claims)));
+    }
+    for (machine, claims) in &impact.unmounted_claims {
+        lines.push(format!("{machine} unmounts the disk of these volume claims: {}", list(claims)));
     }
     let mut by_cause: BTreeMap<Interruption, Vec<&str>> = BTreeMap::new();
     for (name, cause) in &impact.workloads {

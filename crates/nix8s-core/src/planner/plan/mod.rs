@@ -14,6 +14,7 @@ mod shown;
 mod upkeep_reason;
 pub mod wait;
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use jiff::Timestamp;
@@ -22,6 +23,7 @@ use serde::Serialize;
 use serde::Serializer;
 
 use crate::model::ClusterName;
+use crate::model::MachineName;
 use crate::model::Version;
 use crate::model::approval::Risk;
 use crate::state::effect::Effect;
@@ -66,6 +68,8 @@ pub struct Running {
     pub workloads: Arc<ObservedWorkloads>,
     /// The lowest Kubernetes version of the control planes.
     pub version: Option<Version>,
+    /// The volume claims whose disk each machine's next system lacks.
+    pub unmounted_claims: BTreeMap<MachineName, Vec<String>>,
 }
 
 /// One effect on one subject.

@@ -36,6 +36,9 @@ macro_rules! add_upkeep_reasons {
     [NeedsApproval] HasLocalVolumes { name: MachineName, claims: List }
         "{name} has the only copy of the volume claims {claims}: move the data and delete the claims, or give the data up with {}"
         => LoseVolumes { machine: name };
+    [NeedsApproval] UnmountsVolumes { name: MachineName, claims: List }
+        "{name} would get a system without the data disk of the volume claims {claims}: keep the disk in `install.disks.data`, move the data and \
+         delete the claims, or let `apply` unmount the disk with {}" => LoseVolumes { machine: name };
     [NeedsApproval] VolumesAreUnknown { name: MachineName }
         "{name} may have the only copy of volumes, and the API server does not answer: bring the API back, or give the data up with {}"
         => LoseVolumes { machine: name };

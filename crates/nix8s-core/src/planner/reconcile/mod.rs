@@ -303,8 +303,13 @@ pub fn count_affected_over_limit(
 /// Whether a plan depends on the workloads: a machine's pods are to be interrupted, or a rollout still waits for its workloads.
 pub fn needs_workloads(cluster: &Cluster, seen: &Observed, now: Timestamp, approval: &Approval) -> bool {
     let Some(api) = seen.api.as_option() else { return false };
-    let assess = || Machines::from_facts(Facts::new(cluster, seen, now, approval, PlanMode::Now));
-    !api.watched.is_empty() || assessment::disruption::has_pods_to_interrupt(&assess())
+    if !api.watched.is_empty() {
+        return true;
+    }
+    let cx = Machines::from_facts(Facts::new(cluster, seen, now, approval, PlanMode::Now));
+    // A system that is only staged for the next boot interrupts no pod now.
+    assessment::disruption::has_pods_to_interrupt(&cx)
+        || cx.views.values().any(|view| assessment::disk::find_unmounting(view).is_some())
 }
 
 /// Builds the context for planning the steps that can start now.
@@ -350,9 +355,15 @@ fn run_reconcilers(cx: &PlanContext<'_>) -> Plan {
     }
     let (mut steps, waits) = out.into_parts();
     peers::assign_peers(cx, &mut steps);
+    let unmounted =
+        cx.views.values().map(|view| (view.name, assessment::disk::list_unmounted_claims(cx, view)));
     let running = Running {
         workloads: cx.api.map(|api| api.workloads.clone()).unwrap_or_default(),
         version: cx.lowest_control_plane_version().cloned(),
+        unmounted_claims: unmounted
+            .filter(|(_, claims)| !claims.is_empty())
+            .map(|(name, claims)| (name.clone(), claims))
+            .collect(),
     };
     Plan { cluster: cx.cluster.name.clone(), at: cx.now, steps, waits, running }
 }

@@ -1,6 +1,7 @@
 //! Finds the disks of a machine by their partition labels and by the machine's record, and compares them with the configuration.
 //! A name such as `/dev/sda` is only trusted for a disk that is blank.
 
+use super::LocalVolume;
 use super::Probe;
 use super::System;
 use crate::model::Disks;
@@ -72,6 +73,29 @@ fn read_layout<'a>(system: &'a System, key: &str) -> Option<&'a str> {
 fn count_data_disks(system: &System) -> usize {
     let listed: usize = read_layout(system, DATA_KEY).and_then(|count| count.parse().ok()).unwrap_or(0);
     listed.saturating_sub(usize::from(read_layout(system, "install.profile") == Some("raid")))
+}
+
+/// A change of systems that may leave a data disk unmounted.
+#[derive(Debug, Clone, Copy)]
+pub struct Unmounting<'a> {
+    running: &'a System,
+    /// The profile and the number of data disks afterwards.
+    after: (Option<&'a str>, usize),
+}
+
+impl Unmounting<'_> {
+    /// Whether a volume of the machine loses its disk.
+    pub fn cuts_off(&self, volume: &LocalVolume) -> bool {
+        let profile = read_layout(self.running, "install.profile");
+        // A CSI driver may keep the data on any disk.
+        let Some(path) = &volume.path else { return profile.is_some() };
+        let was_mounted = match profile {
+            Some(_) => Disks::is_mounted_by(profile, count_data_disks(self.running), path),
+            // A pool has all directories that any profile mounts.
+            None => Disks::is_mounted_by(Some("lvm"), 1, path),
+        };
+        was_mounted && !Disks::is_mounted_by(self.after.0, self.after.1, path)
+    }
 }
 
 impl Probe {
@@ -152,6 +176,21 @@ impl Probe {
             record.iter().filter(is_kept).chain(present.iter().filter(is_added)).cloned().collect();
         all.sort();
         all
+    }
+
+    /// Finds out whether the wanted system has fewer data disks. A running system that reports no layout may have any data disks.
+    pub fn find_unmounting<'a>(&'a self, wanted: &'a System, disks: &'a Disks) -> Option<Unmounting<'a>> {
+        let running = self.running.as_ref().filter(|running| running.path != wanted.path)?;
+        // The system of a rollback may have other disks than the configuration.
+        let after = match wanted.layout {
+            Some(_) => (read_layout(wanted, "install.profile"), count_data_disks(wanted)),
+            None => (disks.layout.get("install.profile").map(String::as_str), disks.data.len()),
+        };
+        let has_fewer = match running.layout {
+            Some(_) => after.1 < count_data_disks(running),
+            None => after.0.is_some() && running.parts.disks != wanted.parts.disks,
+        };
+        has_fewer.then_some(Unmounting { running, after })
     }
 
     /// Compares the disks with those of the wanted system.

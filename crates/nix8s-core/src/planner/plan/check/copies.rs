@@ -1,15 +1,32 @@
-//! Rule 18: replicated volumes keep an up-to-date copy.
+//! Rule 18: replicated volumes keep an up-to-date copy, and volume claims keep their data.
 
 use std::collections::BTreeSet;
 
 use super::Check;
 use crate::model::MachineName;
+use crate::planner::plan::Step;
 use crate::planner::plan::rule::Rule;
+use crate::state::effect::Effect;
 use crate::state::effect::EffectKind;
 use crate::state::observed::CopyState;
 use crate::state::observed::Cordon;
 
 impl Check<'_> {
+    pub(super) fn check_unmounted_claims(&mut self, step: &Step) {
+        let Effect::Switch { machine, system, .. } = &step.effect else { return };
+        let find_volume = || {
+            self.node(machine).filter(|_| !self.approval.lose_volumes.contains(machine))?;
+            let wanted = self.seen.wanted.as_option()?.get(machine).filter(|it| it.path == *system)?;
+            let unmounting =
+                self.probe(machine)?.find_unmounting(wanted, &self.cluster.machines.get(machine)?.disks)?;
+            self.api()?.workloads.volumes.iter().find(|it| it.machine == *machine && unmounting.cuts_off(it))
+        };
+        if let Some(volume) = find_volume() {
+            let text = format!("the disk of {} would be unmounted without approval", volume.claim);
+            self.report_violation(Rule::VolumeCopies, &step.id, text);
+        }
+    }
+
     pub(super) fn check_volume_copies(&mut self) {
         let is_drained =
             |name: &MachineName| self.node(name).is_some_and(|node| node.cordon == Cordon::Managed);

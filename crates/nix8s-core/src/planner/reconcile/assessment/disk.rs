@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use super::change::ChangeClass;
 use super::facts::Facts;
 use super::view::MachineView;
 use crate::model::EraseScope;
@@ -16,6 +17,7 @@ use crate::planner::plan::DiskSizes;
 use crate::planner::plan::Reason;
 use crate::state::observed::Os;
 use crate::state::observed::Probe;
+use crate::state::observed::Unmounting;
 use crate::state::observed::list_roles;
 use crate::state::observed::may_move;
 
@@ -131,6 +133,20 @@ fn find_unreliable_name(cx: &Facts<'_>, view: &MachineView<'_>) -> Option<Reason
         path: path.to_owned(),
         has: list_candidates(probe),
     })
+}
+
+/// Finds out whether the update of a node may unmount a data disk.
+pub fn find_unmounting<'a>(view: &MachineView<'a>) -> Option<Unmounting<'a>> {
+    let probe = view.probe.filter(|_| view.class != ChangeClass::Same && view.node.is_seen())?;
+    probe.find_unmounting(view.wanted?, &view.machine?.disks)
+}
+
+/// Lists the volume claims whose disk the update of a node unmounts.
+pub fn list_unmounted_claims(cx: &Facts<'_>, view: &MachineView<'_>) -> Vec<String> {
+    let Some((api, unmounting)) = cx.api.zip(find_unmounting(view)) else { return Vec::new() };
+    let cut_off =
+        api.workloads.volumes.iter().filter(|it| it.machine == *view.name && unmounting.cuts_off(it));
+    cut_off.map(|volume| volume.claim.clone()).collect()
 }
 
 /// Describes all disks of a machine with their content.

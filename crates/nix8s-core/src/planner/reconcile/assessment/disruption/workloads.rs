@@ -13,6 +13,8 @@ use crate::model::List;
 use crate::model::MachineName;
 use crate::model::Strategy;
 use crate::planner::plan::Reason;
+use crate::planner::reconcile::assessment::disk::find_unmounting;
+use crate::planner::reconcile::assessment::disk::list_unmounted_claims;
 use crate::planner::reconcile::assessment::situation::is_installed;
 use crate::state::observed::Cordon;
 use crate::state::observed::LocalVolume;
@@ -109,6 +111,18 @@ pub fn check_local_volumes(cx: &Machines<'_>, view: &MachineView<'_>) -> Option<
     (!claims.is_empty()).then_some(Reason::HasLocalVolumes { name, claims })
 }
 
+/// Why the user has to approve a system that takes a data disk away from its volumes.
+fn check_unmounted_volumes(cx: &Machines<'_>, c: &Candidate<'_, '_>) -> Option<Reason> {
+    let switches = matches!(c.kind, Disruption::System(_) | Disruption::Version);
+    find_unmounting(c.view).filter(|_| switches && !cx.approval.lose_volumes.contains(c.view.name))?;
+    let name = c.view.name.clone();
+    if let Some(why) = &cx.api?.workloads.error {
+        return Some(Reason::AwaitsUnknownWorkloads { name, why: why.clone() });
+    }
+    let claims = List::new(list_unmounted_claims(cx, c.view));
+    (!claims.is_empty()).then_some(Reason::UnmountsVolumes { name, claims })
+}
+
 /// Whether the machine may be a node of the cluster. A computer without state has not seen the machine join.
 fn may_have_run_pods(cx: &Machines<'_>, view: &MachineView<'_>) -> bool {
     let is_unrecorded = !view.was_provisioned()
@@ -142,7 +156,9 @@ impl<'a> Placement<'a> {
 
     /// Why the user has to decide before the machine is touched: data would be lost, or a drain could never end.
     pub(super) fn check_obstacles(&self, cx: &Machines<'_>, c: &Candidate<'_, '_>) -> Option<Reason> {
-        check_local_volumes(cx, c.view).or_else(|| self.check_budgets(cx, c))
+        check_local_volumes(cx, c.view)
+            .or_else(|| check_unmounted_volumes(cx, c))
+            .or_else(|| self.check_budgets(cx, c))
     }
 
     fn check_budgets(&self, cx: &Machines<'_>, c: &Candidate<'_, '_>) -> Option<Reason> {
