@@ -68,6 +68,18 @@ fn format_object_key(id: &ObjectId) -> String {
     format!("{} {id}", id.kind.group())
 }
 
+fn merge_patch(object: &mut Value, change: &Value) {
+    let (Some(fields), Some(changes)) = (object.as_object_mut(), change.as_object()) else {
+        return object.clone_from(change);
+    };
+    for (key, value) in changes {
+        match value {
+            Value::Null => drop(fields.remove(key)),
+            _ => merge_patch(fields.entry(key).or_insert(Value::Null), value),
+        }
+    }
+}
+
 /// An object with the status that its controller would set.
 fn with_status(mut object: Value) -> Value {
     let replicas = object["spec"]["replicas"].as_i64().unwrap_or(1);
@@ -149,10 +161,10 @@ impl Objects for SimKube {
         .await
     }
 
-    async fn set_owners(&self, id: &ObjectId, _live: &Value, owners: &[Value]) -> Result<(), KubeError> {
-        self.call("own", &id.to_string(), (0, 1), |w| {
+    async fn patch(&self, id: &ObjectId, change: &Value) -> Result<(), KubeError> {
+        self.call("patch", &id.to_string(), (0, 1), |w| {
             if let Some(there) = w.common_mut().objects.get_mut(&format_object_key(id)) {
-                there["metadata"]["managedFields"] = owners.into();
+                merge_patch(there, change);
             }
             Ok(())
         })

@@ -69,9 +69,12 @@ pub struct Approval {
     /// Machines whose pending removal is approved, whatever the policy says (`--remove`).
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub remove: BTreeSet<MachineName>,
-    /// Machines that may be removed or erased, although they have the only copy of a volume (`--lose-volumes`).
+    /// Machines that may be removed, be erased or unmount a disk, although they have the only copy of a volume (`--lose-volumes`).
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub lose_volumes: BTreeSet<MachineName>,
+    /// Volume claims that a change of objects may delete, as `namespace/name` (`--lose-volumes`).
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub lose_claims: BTreeSet<String>,
     /// The only machines to work on, if given (`--node`); naming a machine also approves changing its role.
     pub nodes: Option<BTreeSet<MachineName>>,
     /// The only phase whose steps are started, if given (`--phase`).

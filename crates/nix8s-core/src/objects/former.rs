@@ -16,7 +16,7 @@ use super::owner::FieldManager;
 /// Field managers of programs that install objects, and lose their fields when nix8s takes over.
 const INSTALLERS: &[&str] = &["helm", "kubectl", "kubectl-client-side-apply", "kubectl-create"];
 
-fn is_installer_entry(entry: &Value) -> bool {
+pub(super) fn is_installer_entry(entry: &Value) -> bool {
     entry["manager"].as_str().is_some_and(|name| INSTALLERS.contains(&name)) && entry["subresource"].is_null()
 }
 

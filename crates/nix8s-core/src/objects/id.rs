@@ -43,6 +43,11 @@ impl ObjectKind {
         self.is_kind("apiextensions.k8s.io", "CustomResourceDefinition")
     }
 
+    /// Whether this kind is StatefulSet.
+    pub fn is_stateful_set(&self) -> bool {
+        self.is_kind("apps", "StatefulSet")
+    }
+
     /// Whether the API server refuses other objects until an object of this kind exists.
     pub fn is_prerequisite(&self) -> bool {
         self.is_crd() || self.is_kind("", "Namespace")

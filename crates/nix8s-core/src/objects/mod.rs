@@ -4,6 +4,7 @@
 //! Everything here is pure: the engine reads objects from the cluster and passes them as JSON.
 
 pub mod bundled;
+pub mod claims;
 mod contested;
 mod difference;
 mod earlier;

@@ -7,6 +7,7 @@ use serde::Deserialize;
 use serde::Serialize;
 
 use super::ObjectId;
+use super::claims::ClaimAtStake;
 use super::id::ObjectKind;
 
 /// What applying an object does.
@@ -96,6 +97,22 @@ pub struct ObservedObjectSet {
     /// The other sets that define the kinds of the changed objects.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub providers: BTreeSet<String>,
+    /// The volume claims that Kubernetes would delete because of the changes and the deletions.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub claims: Vec<ClaimAtStake>,
+    /// Why the claims or their owners could not be read. `claims` then says nothing.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub claims_error: Option<String>,
+}
+
+impl ObservedObjectSet {
+    /// Splits the objects that have left the set into the objects to delete and the objects that stay.
+    pub fn split_leftovers(&self) -> (Vec<ObjectId>, Vec<ObjectId>) {
+        self.gone
+            .iter()
+            .cloned()
+            .partition(|id| self.prune && !id.is_deletion_protected() && !self.kept.contains(id))
+    }
 }
 
 /// How the changes of a set are made.

@@ -21,6 +21,8 @@ pub fn render_wait(wait: &Wait, kind: Kind, metadata: &Metadata) -> String {
             }
             Remedy::EraseForeign { machine } => format!("`nix8s.io/approve=erase-foreign/{machine}`"),
             Remedy::LoseVolumes { machine } => format!("`nix8s.io/approve=lose-volumes/{machine}`"),
+            // An annotation would also approve the loss of a later claim with the same name.
+            Remedy::LoseClaims { .. } => "`kubectl delete pvc --wait=false` for each claim".to_owned(),
             Remedy::EraseAll { machine } => format!("`nix8s.io/approve=erase-all/{machine}`"),
             Remedy::AcceptChangedKey { .. } | Remedy::AcceptNewKey { .. } => {
                 "set the Machine's `spec.hostKey` to that key".to_owned()

@@ -12,6 +12,9 @@ use nix8s_core::objects::ObjectChange;
 use nix8s_core::objects::ObjectId;
 use nix8s_core::objects::ObjectKind;
 use nix8s_core::objects::ObservedObjectSet;
+use nix8s_core::objects::claims::ClaimAtStake;
+use nix8s_core::planner::plan::ReasonKind;
+use nix8s_core::planner::plan::list_violations;
 use nix8s_core::state::effect::Cause;
 use nix8s_core::state::effect::Effect;
 use nix8s_core::state::effect::FailureClass;
@@ -303,4 +306,30 @@ fn an_operator_is_removed_after_its_custom_resources() {
     ]);
     world.cluster.objects.clear();
     assert_eq!(steps(&world), ["delete-objects:shop"]);
+}
+
+#[test]
+fn only_its_name_approves_the_loss_of_a_claim() {
+    let through = id("example.com/v1", "Database");
+    let claims = vec![ClaimAtStake {
+        claim: id("v1", "PersistentVolumeClaim"),
+        through: through.clone(),
+        is_kept: false,
+    }];
+    let pruned = ObservedObjectSet { gone: vec![through.clone()], ..applied() };
+    let method = ApplyMethod::Upgrade { hooks: Vec::new(), deletes: Vec::new() };
+    let upgraded = ObservedObjectSet { settled: false, method, ..pruned.clone() };
+    let changes = vec![ObjectChange { object: through, ..change(ObjectAction::Replace) }];
+    for seen in [pruned, upgraded, ObservedObjectSet { changes, ..applied() }] {
+        let mut world = world(&[("a", ObservedObjectSet { claims: claims.clone(), ..seen.clone() })]);
+        world.approval.lose_claims = ["other/web".to_owned()].into();
+        let (blocked, unapproved) = (world.plan(), world.approval.clone());
+        assert_eq!(blocked.steps, []);
+        assert_eq!(blocked.waits[0].remedies[0].format_apply_flag().unwrap(), "--lose-volumes shop/web");
+        world.approval.lose_claims = ["shop/web".to_owned()].into();
+        assert_eq!(list_violations(&world.cluster, &world.seen, &world.plan(), &unapproved).len(), 1);
+
+        see(&mut world, "a", ObservedObjectSet { claims_error: Some("forbidden".to_owned()), ..seen });
+        assert_eq!((steps(&world).len(), world.plan().waits[0].kind), (0, ReasonKind::ClaimsAreUnknown));
+    }
 }

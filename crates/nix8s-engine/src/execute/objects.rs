@@ -3,6 +3,7 @@
 //! New objects are recorded before they are applied, and deleted ones stay on record until they are gone, so that the
 //! next run can finish an apply that was killed at any point.
 
+mod claims;
 mod delete;
 mod hand_over;
 mod ready;
@@ -51,6 +52,7 @@ use crate::wanted::WantedObject;
 use crate::wanted::WantedSet;
 use crate::world::API_REQUEST_TIMEOUT;
 use crate::world::World;
+use claims::protect_claims;
 pub use delete::LeftoverObjects;
 pub use delete::delete_objects;
 use ready::Unready;
@@ -370,6 +372,7 @@ impl SetApplier<'_> {
         if let Some(there) = live.take_if(|_| change.does == ObjectAction::Replace) {
             delete_for_replacement(world, id, &there).await?;
         }
+        protect_claims(world, &[], &[wanted]).await?;
 
         let mut conflicts = 0;
         loop {
@@ -434,6 +437,7 @@ async fn delete_for_replacement(world: &World, id: &ObjectId, live: &Value) -> R
     let objects = world.ports.kube.objects();
     let doing = |error: KubeError| from_kube(&format!("deleting {id} to recreate it"), &error);
     let uid = live["metadata"]["uid"].as_str().unwrap_or_default();
+    protect_claims(world, &[id], &[]).await?;
     world.call_api(API_REQUEST_TIMEOUT, objects.delete(id, uid)).await.map_err(doing)?;
     let until = world.ports.clock.now() + OBJECT_WAIT_TIMEOUT;
     while let Some(there) = world.call_api(API_REQUEST_TIMEOUT, objects.get(id)).await.map_err(doing)? {

@@ -14,7 +14,7 @@ use crate::port::KubeError;
 use crate::world::API_REQUEST_TIMEOUT;
 use crate::world::World;
 
-/// Returns the objects of `gone` that a chart keeps: objects with Helm's resource policy `keep`, and Secrets while the chart has volumes,
+/// Returns the objects of `gone` that stay: objects with Helm's resource policy `keep`, and a chart's Secrets while the chart has volumes,
 /// whose data may be unreadable without the Secrets.
 pub async fn list_kept_objects(
     world: &World,
@@ -22,10 +22,12 @@ pub async fn list_kept_objects(
     inventory: &Inventory,
     gone: &[ObjectId],
 ) -> Result<Vec<ObjectId>, KubeError> {
-    let Some(release) = set.strip_prefix("helm.") else { return Ok(Vec::new()) };
     let is_secret = |id: &ObjectId| id.kind.is_kind("", "Secret");
     let ids: Vec<&ObjectId> = inventory.objects.iter().map(|applied| &applied.id).chain(gone).collect();
-    let keeps_secrets = gone.iter().any(is_secret) && has_volumes(world, release, &ids).await?;
+    let keeps_secrets = match set.strip_prefix("helm.") {
+        Some(release) => gone.iter().any(is_secret) && has_volumes(world, release, &ids).await?,
+        None => false,
+    };
     let (listed, mut kept) = (LiveObjects::prefetch(world, gone.iter().collect()).await, Vec::new());
     for id in gone.iter().filter(|id| !id.is_deletion_protected()) {
         let live = match listed.get(world, id).await {

@@ -3,6 +3,7 @@
 
 pub(crate) mod bundled;
 mod chart;
+mod claims;
 mod compare;
 mod intact;
 mod inventory;
@@ -15,6 +16,7 @@ mod render;
 mod sets;
 mod unready;
 
+pub use claims::survey_claims;
 pub use compare::should_take_over;
 pub use inventory::read_inventories;
 pub use inventory::read_inventory;

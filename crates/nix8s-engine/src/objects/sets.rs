@@ -12,6 +12,7 @@ use nix8s_core::objects::ObjectKind;
 use nix8s_core::objects::ObservedObjectSet;
 use nix8s_core::objects::list_defined_kinds;
 
+use super::claims::survey_claims;
 use super::compare::Comparison;
 use super::leftover::list_kept_objects;
 use crate::port::KubeError;
@@ -43,9 +44,37 @@ pub async fn compare_sets(
         all.insert(set.name.clone(), compare_set(&comparison, &providers).await?);
     }
     // A set whose objects are unknown may contain an object that another set no longer has.
-    if !wanted.sets.iter().all(WantedSet::is_complete) {
-        return Ok(all);
+    if wanted.sets.iter().all(WantedSet::is_complete) {
+        add_leftovers(world, wanted, inventories, &mut all).await?;
     }
+    for (name, seen) in &mut all {
+        add_claims(world, wanted.find_set(name), seen).await;
+    }
+    Ok(all)
+}
+
+/// Adds the claims that are at stake. An error blocks only this set, because another set may repair its cause.
+async fn add_claims(world: &World, set: Option<&WantedSet>, seen: &mut ObservedObjectSet) {
+    let list_changed = |does| seen.changes.iter().filter(move |it| it.does == does).map(|it| &it.object);
+    let (leftovers, objects) =
+        (seen.split_leftovers().0, set.map(WantedSet::index_by_key).unwrap_or_default());
+    let deleted = Vec::from_iter(list_changed(ObjectAction::Replace).chain(&leftovers));
+    let applied = list_changed(ObjectAction::Change).chain(list_changed(ObjectAction::Keep));
+    let applied = Vec::from_iter(applied.filter_map(|id| objects.get(&id.key()).copied()));
+    match survey_claims(world, &deleted, &applied).await {
+        Ok(claims) => seen.claims = claims,
+        Err(error) => seen.claims_error = Some(error.to_string()),
+    }
+}
+
+/// Adds the sets and the objects that are no longer configured.
+async fn add_leftovers(
+    world: &World,
+    wanted: &Wanted,
+    inventories: &BTreeMap<String, Inventory>,
+    all: &mut BTreeMap<String, ObservedObjectSet>,
+) -> Result<(), KubeError> {
+    let none = Inventory::default();
     for (name, inventory) in inventories.iter().filter(|(name, _)| wanted.find_set(name).is_none()) {
         let method = if inventory.handed_over { ApplyMethod::HandOver } else { ApplyMethod::Direct };
         all.insert(
@@ -78,7 +107,7 @@ pub async fn compare_sets(
             .collect();
         seen.kept = list_kept_objects(world, set, inventory, &seen.gone).await?;
     }
-    Ok(all)
+    Ok(())
 }
 
 async fn compare_set(

@@ -10,6 +10,7 @@ use nix8s_core::objects::Scope;
 use nix8s_core::objects::digest_owned_fields;
 use nix8s_core::value::redacted::Redacted;
 use serde_json::Value;
+use serde_json::json;
 use tokio::task::JoinSet;
 
 use super::KubeError;
@@ -71,7 +72,13 @@ pub trait Objects: Send + Sync {
     async fn apply(&self, object: &Value, how: ApplyOptions) -> Result<Value, KubeError>;
 
     /// Sets an object's `managedFields`, unless the object has changed since `live` was read.
-    async fn set_owners(&self, id: &ObjectId, live: &Value, owners: &[Value]) -> Result<(), KubeError>;
+    async fn set_owners(&self, id: &ObjectId, live: &Value, owners: &[Value]) -> Result<(), KubeError> {
+        let version = &live["metadata"]["resourceVersion"];
+        self.patch(id, &json!({ "metadata": { "managedFields": owners, "resourceVersion": version } })).await
+    }
+
+    /// Changes an object by a JSON merge patch. A `resourceVersion` or a `uid` in the patch must be that of the object.
+    async fn patch(&self, id: &ObjectId, change: &Value) -> Result<(), KubeError>;
 
     /// Deletes an object if it still has this uid; a missing object is not an error. The object's dependents are deleted
     /// afterwards.

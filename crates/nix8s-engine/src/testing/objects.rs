@@ -34,7 +34,7 @@ impl Objects for Api {
         self.ensure_reachable().map(|()| object.clone())
     }
 
-    async fn set_owners(&self, _id: &ObjectId, _live: &Value, _owners: &[Value]) -> Result<(), KubeError> {
+    async fn patch(&self, _id: &ObjectId, _change: &Value) -> Result<(), KubeError> {
         self.ensure_reachable()
     }
 

@@ -21,7 +21,7 @@ use super::requests;
 const POLL: Duration = Duration::from_millis(100);
 
 /// A custom resource definition whose objects may have any content.
-fn definition(group: &str, version: &str, [kind, plural]: [&str; 2]) -> Value {
+pub fn definition(group: &str, version: &str, [kind, plural]: [&str; 2]) -> Value {
     let schema = json!({ "type": "object", "x-kubernetes-preserve-unknown-fields": true });
     let version =
         json!({ "name": version, "served": true, "storage": true, "schema": { "openAPIV3Schema": schema } });

@@ -2,6 +2,7 @@
 
 #![expect(clippy::unwrap_used, reason = "a test says by a panic that it failed")]
 
+mod claims;
 mod kinds;
 
 use std::process::Command;
@@ -87,7 +88,11 @@ fn in_the_lab() {
     };
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
     runtime.block_on(async {
-        let world = World::new(cluster.clone(), ports.clone(), ".".to_owned(), Approval::default()).unwrap();
+        let approval = Approval {
+            lose_claims: std::env::var("LOSE_CLAIM").into_iter().collect(),
+            ..Approval::default()
+        };
+        let world = World::new(cluster.clone(), ports.clone(), ".".to_owned(), approval).unwrap();
         let mut history = History::default();
         history.objects.insert("manifests.a".to_owned(), None);
         if let Ok(deleted) = std::env::var("DELETED_AFTER_A_LOOK") {

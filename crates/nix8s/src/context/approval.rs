@@ -35,8 +35,9 @@ pub struct ApprovalArgs {
     /// Approve the pending removal of this machine, even if `policy.remove` is off; may be repeated
     #[arg(long, value_name = "NODE", add = ArgValueCandidates::new(complete::list_machines))]
     remove: Vec<String>,
-    /// Approve removing or erasing this machine, although it has the only copy of a volume; may be repeated
-    #[arg(long, value_name = "NODE", add = ArgValueCandidates::new(complete::list_machines))]
+    /// Approve losing volumes: NODE (those on a machine that is removed, is erased or unmounts a data disk), or NAMESPACE/CLAIM (a claim
+    /// that a change to a chart or manifest deletes); may be repeated
+    #[arg(long, value_name = "WHAT", add = ArgValueCandidates::new(complete::list_machines))]
     lose_volumes: Vec<String>,
     /// How many machines may be interrupted or removed [default: policy.maxAffected]
     #[arg(long, value_name = "N")]
@@ -65,7 +66,7 @@ impl ApprovalArgs {
         names.filter_map(of).collect()
     }
 
-    /// Whether these flags name machines, which all belong to one cluster.
+    /// Whether these flags name machines or claims, which all belong to one cluster.
     pub fn names_machines(&self) -> bool {
         !self.nodes.is_empty()
             || !self.remove.is_empty()
@@ -111,8 +112,11 @@ impl ApprovalArgs {
         for node in remove {
             approval.remove.insert(resolve_machine_name(cluster, known, node)?);
         }
-        for node in lose_volumes {
-            approval.lose_volumes.insert(resolve_machine_name(cluster, known, node)?);
+        for what in lose_volumes {
+            match what.contains('/') {
+                true => approval.lose_claims.insert(what.clone()),
+                false => approval.lose_volumes.insert(resolve_machine_name(cluster, known, what)?),
+            };
         }
         for what in erase {
             if what == "all-new" {

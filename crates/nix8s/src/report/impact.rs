@@ -11,6 +11,7 @@ use nix8s_core::model::hardware::Disk;
 use nix8s_core::model::hardware::DiskContent;
 use nix8s_core::planner::plan::Step;
 use nix8s_core::planner::plan::interruption::Interruption;
+use nix8s_core::planner::plan::interruption::list_deleted_claims;
 use nix8s_core::planner::plan::interruption::list_interruptions;
 use nix8s_core::planner::plan::interruption::list_lost_claims;
 use nix8s_core::state::effect::Cause;
@@ -61,6 +62,9 @@ pub struct Impact<'a> {
     /// The volume claims whose data disk each machine no longer mounts.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     unmounted_claims: BTreeMap<&'a MachineName, Vec<&'a str>>,
+    /// The volume claims that Kubernetes deletes because of changes to charts and manifests.
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    deleted_claims: BTreeSet<String>,
     /// The bundled components that get a new major version.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     major_changes: Vec<&'static MajorChange>,
@@ -79,6 +83,8 @@ pub fn assess_impact(view: View<'_>) -> Impact<'_> {
     let list_unmounted =
         |name| Some((name, running.unmounted_claims.get(name)?.iter().map(String::as_str).collect()));
     impact.unmounted_claims = with(EffectKind::Switch).into_iter().filter_map(list_unmounted).collect();
+    impact.deleted_claims =
+        effects().flat_map(|effect| list_deleted_claims(&running.claims, effect)).collect();
     impact.workloads_error = running.workloads.error.as_deref();
     if let Some(from) = running.version.as_ref().filter(|_| has_step(view, EffectKind::Switch)) {
         impact.major_changes = list_major_changes(view.cluster.distribution, from, &view.cluster.version);
@@ -224,6 +230,10 @@ fn describe_applications(impact: &Impact<'_>, detail: Detail) -> Vec<String> {
     }
     for (machine, claims) in &impact.unmounted_claims {
         lines.push(format!("{machine} unmounts the disk of these volume claims: {}", list(claims)));
+    }
+    if !impact.deleted_claims.is_empty() {
+        let claims = Vec::from_iter(impact.deleted_claims.iter().map(String::as_str));
+        lines.push(format!("these volume claims are deleted: {}", list(&claims)));
     }
     let mut by_cause: BTreeMap<Interruption, Vec<&str>> = BTreeMap::new();
     for (name, cause) in &impact.workloads {

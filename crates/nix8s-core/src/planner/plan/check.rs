@@ -96,6 +96,7 @@ pub fn list_violations(
         check.check_update_order(step);
         check.check_etcd_removal(step);
         check.check_cordon_owner(step);
+        check.check_deleted_claims(step);
         check.check_unmounted_claims(step);
     }
     check.check_quorum();

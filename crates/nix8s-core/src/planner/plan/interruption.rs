@@ -11,6 +11,7 @@ use crate::model::EraseScope;
 use crate::model::MachineName;
 use crate::model::Role;
 use crate::model::Strategy;
+use crate::objects::claims::ClaimAtStake;
 use crate::state::effect::Effect;
 use crate::state::observed::ObservedWorkloads;
 use crate::state::observed::Workload;
@@ -102,4 +103,17 @@ pub fn list_lost_claims<'a, 'e>(
         }
     }
     lost
+}
+
+/// Names the volume claims that Kubernetes deletes because of this effect.
+pub fn list_deleted_claims(at_stake: &[ClaimAtStake], effect: &Effect) -> BTreeSet<String> {
+    let is_caused = |it: &&ClaimAtStake| match effect {
+        Effect::ApplyObjects { changes, method, .. } => {
+            changes.iter().any(|change| change.object == it.through)
+                || method.list_deletions().contains(&it.through)
+        }
+        Effect::DeleteObjects { objects, .. } => objects.contains(&it.through),
+        _ => false,
+    };
+    at_stake.iter().filter(|it| !it.is_kept).filter(is_caused).map(ClaimAtStake::format_name).collect()
 }

@@ -26,6 +26,7 @@ use crate::model::ClusterName;
 use crate::model::MachineName;
 use crate::model::Version;
 use crate::model::approval::Risk;
+use crate::objects::claims::ClaimAtStake;
 use crate::state::effect::Effect;
 use crate::state::observed::ObservedWorkloads;
 
@@ -68,6 +69,8 @@ pub struct Running {
     pub workloads: Arc<ObservedWorkloads>,
     /// The lowest Kubernetes version of the control planes.
     pub version: Option<Version>,
+    /// The volume claims that depend on objects with pending changes.
+    pub claims: Vec<ClaimAtStake>,
     /// The volume claims whose disk each machine's next system lacks.
     pub unmounted_claims: BTreeMap<MachineName, Vec<String>>,
 }

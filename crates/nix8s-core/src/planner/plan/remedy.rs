@@ -43,6 +43,7 @@ sentences! {
     EraseAll { machine: String } "`--erase {machine}:all`";
     EraseNew { machine: String } "`--erase {machine}` (or `--erase all-new`)";
     LoseVolumes { machine: String } "`--lose-volumes {machine}`";
+    LoseClaims { flags: String } "`{flags}`";
     AcceptChangedKey { machine: String, fingerprint: String } "run again with `--accept-host-key {machine}={fingerprint}`";
     AcceptNewKey { machine: String, fingerprint: String } "run again with `--accept-host-key {machine}={fingerprint}`, or set `ssh.hostKey`";
     AllowErasure { machine: String } "`--erase {machine}`, or `nix8s apply` on a terminal without --yes";
@@ -84,6 +85,7 @@ impl Remedy {
     pub fn format_apply_flag(&self) -> Option<String> {
         Some(match self {
             Self::LoseVolumes { machine } => format!("--lose-volumes {machine}"),
+            Self::LoseClaims { flags } => flags.clone(),
             Self::Erase { machine } | Self::EraseNew { machine } | Self::AllowErasure { machine } => {
                 format!("--erase {machine}")
             }

@@ -39,6 +39,11 @@ macro_rules! add_upkeep_reasons {
     [NeedsApproval] UnmountsVolumes { name: MachineName, claims: List }
         "{name} would get a system without the data disk of the volume claims {claims}: keep the disk in `install.disks.data`, move the data and \
          delete the claims, or let `apply` unmount the disk with {}" => LoseVolumes { machine: name };
+    [NeedsApproval] DeletesClaims { set: String, through: List, claims: List, flags: String }
+        "{set} would delete, replace or scale down {through}, and Kubernetes would then delete the volume claims {claims}: undo the change, or \
+         give the data up with {}" => LoseClaims { flags: flags };
+    [Unknown] ClaimsAreUnknown { set: String, why: String }
+        "{set} waits, because it may delete volume claims, and the claims or their owners could not be read: {why}";
     [NeedsApproval] VolumesAreUnknown { name: MachineName }
         "{name} may have the only copy of volumes, and the API server does not answer: bring the API back, or give the data up with {}"
         => LoseVolumes { machine: name };

@@ -360,6 +360,12 @@ fn run_reconcilers(cx: &PlanContext<'_>) -> Plan {
     let running = Running {
         workloads: cx.api.map(|api| api.workloads.clone()).unwrap_or_default(),
         version: cx.lowest_control_plane_version().cloned(),
+        claims: cx
+            .api
+            .iter()
+            .flat_map(|api| api.objects.values())
+            .flat_map(|set| set.claims.clone())
+            .collect(),
         unmounted_claims: unmounted
             .filter(|(_, claims)| !claims.is_empty())
             .map(|(name, claims)| (name.clone(), claims))

@@ -3,6 +3,8 @@
 
 mod order;
 
+use std::collections::BTreeSet;
+
 use self::order::Order;
 use self::order::PendingSet;
 use super::assessment::context::PlanContext;
@@ -13,6 +15,7 @@ use super::assessment::failure::is_given_up;
 use super::assessment::situation::Situation;
 use super::assessment::view::MachineView;
 use super::builder::PlanBuilder;
+use crate::model::List;
 use crate::model::ObjectSet;
 use crate::model::Role;
 use crate::model::approval::Risk;
@@ -24,6 +27,7 @@ use crate::objects::ObjectKind;
 use crate::objects::ObservedObjectSet;
 use crate::planner::plan::Purpose;
 use crate::planner::plan::Reason;
+use crate::planner::plan::interruption::list_deleted_claims;
 use crate::state::effect::Cause;
 use crate::state::effect::Effect;
 use crate::state::effect::EffectKind;
@@ -85,7 +89,9 @@ pub(super) fn plan(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>) {
         }
     }
     for (risk, effect, purpose) in all {
-        match check_earlier_failures(cx, &effect).or_else(|| require_approval(cx, risk, &effect)) {
+        let refusal =
+            check_claims(cx, &effect).map(Refusal::from).or_else(|| check_earlier_failures(cx, &effect));
+        match refusal.or_else(|| require_approval(cx, risk, &effect)) {
             Some(Refusal { reason, until: None }) => out.add_cluster_wait(reason),
             Some(refusal) => out.add_refusal(None, refusal),
             None => {
@@ -131,8 +137,10 @@ fn assess_set<'s>(
         return None;
     }
     let (risk, effect, _) = plan_changes(cx, api, set, seen);
-    let needs_user =
-        !seen.problems.is_empty() || (is_blocked(seen) && !awaits_platform) || !cx.approval.allows(risk);
+    let needs_user = !seen.problems.is_empty()
+        || (is_blocked(seen) && !awaits_platform)
+        || !cx.approval.allows(risk)
+        || check_claims(cx, &effect).is_some();
     Some(PendingSet { set, seen, is_stuck: needs_user || check_earlier_failures(cx, &effect).is_some() })
 }
 
@@ -167,7 +175,7 @@ fn plan_changes(
 ) -> PlannedObjectStep {
     let mut method = seen.method.clone();
     if let ApplyMethod::Upgrade { deletes, .. } = &mut method {
-        *deletes = split_leftovers(seen).0;
+        *deletes = seen.split_leftovers().0;
     }
     let purpose = match method {
         ApplyMethod::HandOver => Purpose::ObjectsAreHandedOver,
@@ -211,14 +219,6 @@ pub(super) fn assume_applied(api: &mut ObservedApi, set: &str, digest: &str, met
     }
 }
 
-/// Splits the objects that have left a set into the objects to delete and the objects that stay.
-fn split_leftovers(seen: &ObservedObjectSet) -> (Vec<ObjectId>, Vec<ObjectId>) {
-    seen.gone
-        .iter()
-        .cloned()
-        .partition(|id| seen.prune && !id.is_deletion_protected() && !seen.kept.contains(id))
-}
-
 fn rate_deletions(objects: &[ObjectId]) -> Risk {
     let risks = objects.iter().map(|id| if id.kind.is_workload() { Risk::Removes } else { Risk::Interrupts });
     risks.max().unwrap_or(Risk::None)
@@ -231,12 +231,31 @@ fn plan_deletions(name: &str, seen: &ObservedObjectSet, is_configured: bool) -> 
     if !seen.problems.is_empty() || (is_configured && !is_there) {
         return None;
     }
-    let (objects, stay) = split_leftovers(seen);
+    let (objects, mut stay) = seen.split_leftovers();
+    for kept in seen.claims.iter().filter(|it| objects.contains(&it.through)) {
+        if !stay.contains(&kept.claim) && seen.claims.iter().all(|it| it.is_kept || it.claim != kept.claim) {
+            stay.push(kept.claim.clone());
+        }
+    }
     let uninstalls = !is_configured && name.starts_with("helm.") && !objects.is_empty();
     let risk = if uninstalls { Risk::Removes } else { rate_deletions(&objects) };
     let effect = Effect::DeleteObjects { set: name.to_owned(), objects, stay, ends: !is_configured };
     let purpose = if is_configured { Purpose::ObjectsAreNotInIt } else { Purpose::ObjectsAreNotConfigured };
     Some((risk, effect, purpose))
+}
+
+/// Why a step has to wait for the sake of volume claims. No policy approves the loss of a claim.
+fn check_claims(cx: &PlanContext<'_>, effect: &Effect) -> Option<Reason> {
+    let (Effect::ApplyObjects { set, .. } | Effect::DeleteObjects { set, .. }) = effect else { return None };
+    let (seen, set) = (cx.api?.objects.get(set)?, set.clone());
+    if let Some(why) = seen.claims_error.clone() {
+        return Some(Reason::ClaimsAreUnknown { set, why });
+    }
+    let lost = &list_deleted_claims(&seen.claims, effect) - &cx.approval.lose_claims;
+    let causes = seen.claims.iter().filter(|it| !it.is_kept && lost.contains(&it.format_name()));
+    let through = List::new(causes.map(|it| &it.through).collect::<BTreeSet<_>>());
+    let flags = Vec::from_iter(lost.iter().map(|claim| format!("--lose-volumes {claim}"))).join(" ");
+    (!lost.is_empty()).then(|| Reason::DeletesClaims { set, through, claims: List::new(lost), flags })
 }
 
 fn require_approval(cx: &PlanContext<'_>, risk: Risk, effect: &Effect) -> Option<Refusal> {

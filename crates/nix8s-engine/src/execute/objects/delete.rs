@@ -19,6 +19,7 @@ use serde_json::json;
 
 use super::super::StepResult;
 use super::OBJECT_WAIT_TIMEOUT;
+use super::claims::protect_claims;
 use super::from_kube;
 use super::transient;
 use crate::execute::failure::run_checked;
@@ -99,9 +100,12 @@ async fn uninstall_release(
     let mut existing = Vec::new();
     for id in objects {
         if read_object(world, id).await.map_err(explain)?.is_some_and(|live| belongs_to_set(&live, set)) {
-            existing.push(json!({ "apiVersion": id.kind.api_version, "kind": id.kind.kind, "metadata": { "name": id.name, "namespace": id.namespace } }));
+            existing.push(id);
         }
     }
+    protect_claims(world, &existing, &[]).await?;
+    let to_object = |id: &ObjectId| json!({ "apiVersion": id.kind.api_version, "kind": id.kind.kind, "metadata": { "name": id.name, "namespace": id.namespace } });
+    let existing = Vec::from_iter(existing.into_iter().map(to_object));
     // If a hook fails, the shortened revision must not pass for a complete release.
     last.mark_failed("Uninstalling").replace_manifest(&existing).save(world).await.map_err(explain)?;
     let advice = "check the log of the failed hook; `helm uninstall --no-hooks` removes the release without running its hooks";
@@ -125,15 +129,7 @@ async fn delete_in_stages(world: &World, set: &str, objects: &[ObjectId]) -> Res
         // Custom resources are deleted first, because the operator that cleans up after them may be among the other objects.
         let (added, others): (Vec<_>, Vec<_>) = of_stage.partition(|id| id.kind.is_third_party());
         for group in [added, others] {
-            let deleted: Vec<_> = stream::iter(&group)
-                .map(|id| delete_object(world, set, id, &live))
-                .buffered(REQUESTS_AT_ONCE)
-                .try_collect()
-                .await?;
-            let ending =
-                group.iter().zip(&deleted).filter(|(id, stays)| id.kind.is_third_party() && stays.is_none());
-            wait_until_gone(world, ending.map(|(id, _)| *id).collect()).await?;
-            left.extend(deleted.into_iter().flatten());
+            left.extend(delete_together(world, set, &group, &live).await?);
         }
     }
     Ok(left)
@@ -165,30 +161,44 @@ async fn wait_until_gone(world: &World, mut ids: Vec<&ObjectId>) -> Result<(), F
     }
 }
 
-/// Deletes an object if nix8s still owns it; otherwise returns why it was kept.
-async fn delete_object(
+/// Deletes the objects that nix8s still owns. Returns why each other object was kept.
+async fn delete_together(
     world: &World,
     set: &str,
-    id: &ObjectId,
+    ids: &[&ObjectId],
     live: &LiveObjects<'_>,
-) -> Result<Option<String>, Failure> {
-    let objects = world.ports.kube.objects();
-    let doing = |error: KubeError| from_kube(&format!("deleting {id}"), &error);
-    let live = match live.get(world, id).await {
-        // The object's kind was deleted earlier, which deleted the object too.
-        Err(KubeError::NotFound { .. }) | Ok(None) => return Ok(None),
-        Ok(Some(live)) => live,
-        Err(error) => return Err(doing(error)),
-    };
-    if live["metadata"]["annotations"][RESOURCE_POLICY_ANNOTATION] == "keep" {
-        return Ok(Some(format!(
-            "{id} was not deleted: it has the annotation {RESOURCE_POLICY_ANNOTATION}: keep"
-        )));
+) -> Result<Vec<String>, Failure> {
+    let explain = |id: &ObjectId, error: KubeError| from_kube(&format!("deleting {id}"), &error);
+    let found: Vec<_> =
+        stream::iter(ids).map(|id| live.get(world, id)).buffered(REQUESTS_AT_ONCE).collect().await;
+    let (mut deleted, mut left) = (Vec::new(), Vec::new());
+    for (&id, live) in ids.iter().zip(found) {
+        match live {
+            // The object's kind was deleted earlier, which deleted the object too.
+            Err(KubeError::NotFound { .. }) | Ok(None) => {}
+            Err(error) => return Err(explain(id, error)),
+            Ok(Some(live)) if live["metadata"]["annotations"][RESOURCE_POLICY_ANNOTATION] == "keep" => {
+                left.push(format!(
+                    "{id} was not deleted: it has the annotation {RESOURCE_POLICY_ANNOTATION}: keep"
+                ));
+            }
+            Ok(Some(live)) if !belongs_to_set(&live, set) => {
+                left.push(format!("{id} was not deleted: another program has recreated it"));
+            }
+            Ok(Some(live)) => {
+                deleted.push((id, live["metadata"]["uid"].as_str().unwrap_or_default().to_owned()));
+            }
+        }
     }
-    if !belongs_to_set(&live, set) {
-        return Ok(Some(format!("{id} was not deleted: another program has recreated it")));
-    }
-    let uid = live["metadata"]["uid"].as_str().unwrap_or_default();
-    world.call_api(API_REQUEST_TIMEOUT, objects.delete(id, uid)).await.map_err(doing)?;
-    Ok(None)
+    let ids = Vec::from_iter(deleted.iter().map(|(id, _)| *id));
+    protect_claims(world, &ids, &[]).await?;
+    let requests = stream::iter(deleted).map(|(id, uid)| async move {
+        world
+            .call_api(API_REQUEST_TIMEOUT, world.ports.kube.objects().delete(id, &uid))
+            .await
+            .map_err(|error| explain(id, error))
+    });
+    requests.buffered(REQUESTS_AT_ONCE).try_collect::<()>().await?;
+    wait_until_gone(world, ids.into_iter().filter(|id| id.kind.is_third_party()).collect()).await?;
+    Ok(left)
 }

@@ -24,6 +24,7 @@ use serde_json::json;
 
 use super::PlannedChanges;
 use super::SetApplier;
+use super::claims::protect_claims;
 use super::delete_for_replacement;
 use super::release_fields::fit_for_helm;
 use super::release_fields::keep_controller_writes;
@@ -112,6 +113,9 @@ pub async fn change_release(
     let manifest = deployment.prepare_objects().await?;
     let proxy = keep_controller_writes(world, &manifest, &mut deployment.helm).await?;
     let command = deployment.build_command(&manifest).await?;
+    let deleted =
+        Vec::from_iter(deployment.list_changed(ObjectAction::Replace).chain(planned.method.list_deletions()));
+    protect_claims(world, &deleted, &Vec::from_iter(&manifest)).await?;
     deployment.delete_immutable_objects().await?;
     let result = Box::pin(deployment.run_helm(&command, hold)).await;
     drop(proxy);

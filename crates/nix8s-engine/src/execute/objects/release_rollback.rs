@@ -16,6 +16,7 @@ use serde_json::Value;
 use serde_json::json;
 
 use super::SetApplier;
+use super::claims::protect_claims;
 use super::delete_for_replacement;
 use super::mark_settled;
 use super::ready;
@@ -186,6 +187,12 @@ async fn roll_back(apply: &SetApplier<'_>, mut kept: Inventory) -> Result<Option
         .save(world)
         .await
         .map_err(explain)?;
+    protect_claims(
+        world,
+        &Vec::from_iter(deleted.iter().chain(&fallback.replaced)),
+        &Vec::from_iter(&fitted),
+    )
+    .await?;
     for id in &fallback.replaced {
         if let Some(live) = read_object(world, id).await.map_err(explain)? {
             delete_for_replacement(world, id, &live).await?;

@@ -1,5 +1,6 @@
 //! Rolls objects back after an upgrade that does not become ready.
 
+use serde_json::Value;
 use std::collections::BTreeSet;
 
 use nix8s_core::objects::EarlierObject;
@@ -16,6 +17,7 @@ use nix8s_core::state::event::Failure;
 
 use super::CONFLICTS_MAX;
 use super::apply_over_live;
+use super::claims::protect_claims;
 use super::delete_for_replacement;
 use super::from_kube;
 use crate::execute::failure::permanent;
@@ -64,8 +66,18 @@ pub async fn read_earlier_objects(
 
 /// Restores the earlier objects, updates `kept` to match, and returns the failure to report.
 pub async fn roll_back(world: &World, set: &WantedSet, kept: &mut Inventory, why: &str) -> Failure {
-    let earlier = std::mem::take(&mut kept.earlier);
     let wanted = set.index_by_key();
+    let deleted = Vec::from_iter(kept.earlier.iter().filter(|it| it.object.is_none()).map(|it| &it.id));
+    let restored = Vec::from_iter(kept.earlier.iter().filter_map(|it| {
+        Some(build_restored_object(&it.id, it.object.as_ref()?, wanted.get(&it.id.key()).copied(), None))
+    }));
+    if let Err(failure) = protect_claims(world, &deleted, &Vec::from_iter(&restored)).await {
+        return Failure {
+            message: format!("{why}; nothing was rolled back: {}", failure.message),
+            ..failure
+        };
+    }
+    let earlier = std::mem::take(&mut kept.earlier);
     for (at, object) in earlier.iter().enumerate().rev() {
         match restore_object(world, object, wanted.get(&object.id.key()).copied()).await {
             // The object was deleted, because it did not exist before the upgrade.
@@ -107,17 +119,7 @@ async fn restore_object(
     let how = ApplyOptions { is_dry_run: false, takes_over: true, manager: FieldManager::Nix8s };
     let mut conflicts = 0;
     loop {
-        // What controllers have written since the upgrade began is not rolled back.
-        let ignored = wanted.iter().flat_map(|wanted| wanted.ignored.clone());
-        let restored = WantedObject {
-            id: id.clone(),
-            object: object.clone(),
-            digest: String::new(),
-            generated: Vec::new(),
-            was_encrypted: wanted.is_none_or(|wanted| wanted.was_encrypted),
-            ignored: ignored.chain(live.iter().flat_map(|live| list_controlled_keys(live, live))).collect(),
-            is_in_release: false,
-        };
+        let restored = build_restored_object(id, object, wanted, live.as_ref());
         let refusal = match apply_over_live(world, &restored, live.as_ref(), how).await {
             Ok(after) => return Ok(Some(digest_owned_fields(&after).unwrap_or_default())),
             Err(KubeError::Refused { message }) => message,
@@ -132,5 +134,24 @@ async fn restore_object(
             return Err(doing(KubeError::Refused { message: restored.redact_message(&refusal) }));
         }
         (live, conflicts) = (now, conflicts + 1);
+    }
+}
+
+fn build_restored_object(
+    id: &ObjectId,
+    object: &Value,
+    wanted: Option<&WantedObject>,
+    live: Option<&Value>,
+) -> WantedObject {
+    // What controllers have written since the upgrade began is not rolled back.
+    let ignored = wanted.iter().flat_map(|wanted| wanted.ignored.clone());
+    WantedObject {
+        id: id.clone(),
+        object: object.clone(),
+        digest: String::new(),
+        generated: Vec::new(),
+        was_encrypted: wanted.is_none_or(|wanted| wanted.was_encrypted),
+        ignored: ignored.chain(live.iter().flat_map(|live| list_controlled_keys(live, live))).collect(),
+        is_in_release: false,
     }
 }

@@ -179,11 +179,9 @@ impl Objects for super::Api {
         applied.as_ref().map(as_json).map_err(|why| failure::classify_error(&id.to_string(), why))
     }
 
-    async fn set_owners(&self, id: &ObjectId, live: &Value, owners: &[Value]) -> Result<(), KubeError> {
+    async fn patch(&self, id: &ObjectId, change: &Value) -> Result<(), KubeError> {
         let api = self.build_api(&id.kind, id.namespace.as_deref()).await?;
-        let version = &live["metadata"]["resourceVersion"];
-        let change = json!({ "metadata": { "managedFields": owners, "resourceVersion": version } });
-        let changed = api.patch(&id.name, &PatchParams::default(), &Patch::Merge(&change)).await;
+        let changed = api.patch(&id.name, &PatchParams::default(), &Patch::Merge(change)).await;
         changed.map(drop).map_err(|why| failure::classify_error(&id.to_string(), &why))
     }
 

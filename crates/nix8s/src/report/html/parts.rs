@@ -353,6 +353,8 @@ fn spell_out_commands(wait: &Wait) -> Wait {
                 | Remedy::EraseForeign { .. }
                 | Remedy::EraseAll { .. }
                 | Remedy::EraseNew { .. }
+                | Remedy::LoseVolumes { .. }
+                | Remedy::LoseClaims { .. }
         );
         Some(if is_clause { format!("run {command}") } else { command })
     });

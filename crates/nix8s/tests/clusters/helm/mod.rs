@@ -1,5 +1,6 @@
 //! Charts on a real k3s, with the real Helm. The scenarios share one cluster, and each scenario has a namespace.
 
+mod claims;
 mod controllers;
 mod differential;
 mod ownership;
@@ -31,6 +32,7 @@ fn charts_behave_as_they_do_with_helm() {
     ownership::order_charts_by_their_kinds(&lab);
     ownership::roll_back_an_upgrade_that_is_not_ready(&lab);
     ownership::roll_back_around_a_grown_claim(&lab);
+    claims::keep_claims_of_a_stateful_set(&lab);
 }
 
 /// Writes a chart with one template into the project.

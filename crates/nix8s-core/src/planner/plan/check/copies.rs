@@ -12,6 +12,28 @@ use crate::state::observed::CopyState;
 use crate::state::observed::Cordon;
 
 impl Check<'_> {
+    pub(super) fn check_deleted_claims(&mut self, step: &Step) {
+        let (set, objects): (_, Vec<_>) = match &step.effect {
+            Effect::ApplyObjects { set, changes, method, .. } => {
+                (set, changes.iter().map(|change| &change.object).chain(method.list_deletions()).collect())
+            }
+            Effect::DeleteObjects { set, objects, .. } => (set, objects.iter().collect()),
+            _ => return,
+        };
+        for it in self.api().and_then(|api| api.objects.get(set)).into_iter().flat_map(|seen| &seen.claims) {
+            if objects.contains(&&it.through)
+                && !it.is_kept
+                && !self.approval.lose_claims.contains(&it.format_name())
+            {
+                self.report_violation(
+                    Rule::VolumeCopies,
+                    &step.id,
+                    format!("{} would be deleted without approval", it.claim),
+                );
+            }
+        }
+    }
+
     pub(super) fn check_unmounted_claims(&mut self, step: &Step) {
         let Effect::Switch { machine, system, .. } = &step.effect else { return };
         let find_volume = || {
