@@ -45,10 +45,10 @@ impl SimKube {
         takes: (u64, u64),
         f: impl FnOnce(&mut World) -> Result<R, KubeError>,
     ) -> Result<R, KubeError> {
-        let ms = self.shared.with_world(|w| {
+        let (sent, ms) = self.shared.with_world(|w| {
             let at = w.now;
             w.check.record_call(format!("{at} api: {what} {about}"));
-            w.random_duration("api", takes.0, takes.1) + 100
+            (at, w.random_duration("api", takes.0, takes.1) + 100)
         });
         self.shared.pass_kill_point().await;
         let fault = self.shared.draw_call_fault(&format!("api: {what} {about}"));
@@ -67,6 +67,7 @@ impl SimKube {
         }
         self.shared.sleep_ms(ms).await;
         let result = self.shared.with_world(|w| {
+            w.check.request_sent = sent;
             if w.is_api_reachable() && w.is_api_forwarded() { f(w) } else { Err(KubeError::Unreachable) }
         });
         self.shared.pass_kill_point().await;

@@ -2,6 +2,7 @@
 
 pub mod erasure;
 pub mod fit;
+pub mod guard;
 pub mod lifecycle;
 pub mod plan;
 pub mod procedure_plan;

@@ -16,6 +16,7 @@ pub(crate) use about::StepKey;
 pub use cause::Cause;
 pub use cause::ResolvedBy;
 pub use failure_class::FailureClass;
+pub use kind::Checks;
 pub use kind::EffectKind;
 pub use kind::Group;
 pub use kind::KindRow;

@@ -9,6 +9,7 @@ mod creation;
 mod encryption;
 mod failure;
 mod gates;
+mod guard;
 mod install;
 mod join;
 mod kubeconfig;
@@ -44,10 +45,13 @@ pub use gates::run_health_checks_once;
 use jiff::Timestamp;
 pub use kubeconfig::read_admin_kubeconfig;
 use nix8s_core::model::Action;
+use nix8s_core::model::MachineName;
 use nix8s_core::model::OnFailure;
 use nix8s_core::model::Reboot;
 use nix8s_core::model::approval::Risk;
+use nix8s_core::planner::guard::Guard;
 use nix8s_core::planner::plan::CheckedPlan;
+use nix8s_core::planner::plan::Reason;
 use nix8s_core::planner::plan::Step;
 use nix8s_core::state::effect::Effect;
 use nix8s_core::state::event::Failure;
@@ -83,8 +87,19 @@ pub struct ExecutionResult {
     pub failed: usize,
     /// Steps that were not started because an earlier step failed, approval was missing, or the run stopped.
     pub skipped: usize,
+    /// The machines of the skipped steps that the guard has refused, each with the reason.
+    pub refused: Vec<(MachineName, String)>,
     /// Machines whose new system failed: they have rolled back, or will.
-    pub bad: Vec<nix8s_core::model::MachineName>,
+    pub bad: Vec<MachineName>,
+}
+
+impl ExecutionResult {
+    fn skip_steps(&mut self, steps: impl IntoIterator<Item = (Arc<Step>, String)>, hear: &mut dyn Observer) {
+        for (step, why) in steps {
+            self.skipped += 1;
+            hear.on_progress(&Progress::StepSkipped { step, why });
+        }
+    }
 }
 
 /// Limits for carrying out a plan.
@@ -105,7 +120,7 @@ pub const WINDOW_MIN: Duration = Duration::from_secs(300);
 
 /// Carries out a plan within limits.
 ///
-/// Guarantees: a step's Started event is durable before the step touches anything; its Done or Failed event is durable
+/// A step starts only after it has passed the guard. Its Started event is durable before the step touches anything; its Done or Failed event is durable
 /// before the steps that depend on it start, and before `hear` is called. If this future is dropped, or `stop` reaches
 /// [`Level::Now`], the running steps have no end in the log, and the next observation determines their effect.
 ///
@@ -122,6 +137,8 @@ pub async fn execute(
     let mut carried = ExecutionResult::default();
     let mut schedule = Schedule::new(&plan.steps, world.cluster.concurrency());
     let mut running = FuturesUnordered::new();
+    let guard = Guard::new(&plan, &world.approval);
+    let (mut at_guard, mut verdicts) = (FuturesUnordered::new(), Vec::new());
     let (says, mut blocked_steps) = blocked::channel();
     let closes = world.ports.clock.now() + limits.window;
     let mut watched = RunningSteps::default();
@@ -131,15 +148,35 @@ pub async fn execute(
             schedule.defer_unstarted();
         }
         let is_late = world.ports.clock.now() >= limits.deadline;
-        if level == Level::Go && !is_late {
-            let begun =
-                record_step_starts(world, journal, &mut schedule, limits.covered, hear, &mut carried)?;
-            for (index, step, phase) in begun {
-                watched.add(index, Arc::clone(&step), world.ports.clock.now());
-                running.push(phase.attach_to(run_step(world, index, step, says.clone())));
+        if level != Level::Go || is_late {
+            at_guard.clear();
+        } else {
+            while let Some((index, step)) = schedule.take_next() {
+                if step.risk <= limits.covered {
+                    let conditions = guard.select_conditions(&step.effect);
+                    at_guard.push(async move {
+                        (index, guard::find_obstacle(world, &step.effect, conditions).await)
+                    });
+                } else {
+                    carried.skip_steps(schedule.drop_with_followers(index, "the step is not approved"), hear);
+                }
+            }
+            while let Some(Some(verdict)) = at_guard.next().now_or_never() {
+                verdicts.push(verdict);
+            }
+            if !verdicts.is_empty() {
+                let verdicts = std::mem::take(&mut verdicts);
+                for (index, step, phase) in
+                    record_verdicts(world, journal, &mut schedule, verdicts, hear, &mut carried)?
+                {
+                    watched.add(index, Arc::clone(&step), world.ports.clock.now());
+                    running.push(phase.attach_to(run_step(world, index, step, says.clone())));
+                }
+                // A refused step has freed its lane.
+                continue;
             }
         }
-        if running.is_empty() {
+        if running.is_empty() && at_guard.is_empty() {
             break;
         }
         let Some(pause) = watched.report_and_schedule(world.ports.clock.now(), level, hear) else { break };
@@ -149,6 +186,7 @@ pub async fn execute(
             biased;
             () = stop.wait_for_level(next_level) => level = stop.level(),
             Some(end) = running.next() => ended.push(end),
+            Some(verdict) = at_guard.next() => verdicts.push(verdict),
             Some(blocked::BlockedStep { index, why }) = blocked_steps.recv() => {
                 let step = schedule.step(index);
                 let at = world.ports.clock.now();
@@ -173,10 +211,7 @@ pub async fn execute(
         Level::Go => "an earlier step is not in this plan",
         Level::AfterRunning | Level::Now => "nix8s was asked to stop",
     };
-    for step in schedule.pending_steps() {
-        carried.skipped += 1;
-        hear.on_progress(&Progress::StepSkipped { step, why: why.to_owned() });
-    }
+    carried.skip_steps(schedule.pending_steps().map(|step| (step, why.to_owned())), hear);
     Ok(carried)
 }
 
@@ -194,25 +229,28 @@ async fn run_step(world: &World, index: usize, step: Arc<Step>, says: blocked::S
     FinishedStep { index, step, began, result }
 }
 
-/// Takes every startable step from the schedule, and records their Started events in one write. The caller runs the steps.
-fn record_step_starts(
+/// Records the guard's refusals, and the Started events of the other steps in one write. The caller runs those steps.
+fn record_verdicts(
     world: &World,
     journal: &mut Journal,
     schedule: &mut Schedule,
-    covered: Risk,
+    verdicts: Vec<(usize, Option<Reason>)>,
     hear: &mut dyn Observer,
     carried: &mut ExecutionResult,
 ) -> io::Result<Vec<(usize, Arc<Step>, StepPhase)>> {
     let mut begun = Vec::new();
-    while let Some((index, step)) = schedule.start_next() {
-        if step.risk <= covered {
+    for (index, obstacle) in verdicts {
+        let step = schedule.step(index);
+        let Some(reason) = obstacle else {
+            schedule.mark_begun(index);
             begun.push((index, step, StepPhase::default()));
             continue;
-        }
-        for (step, why) in schedule.drop_with_followers(index, "the step is not approved") {
-            carried.skipped += 1;
-            hear.on_progress(&Progress::StepSkipped { step, why });
-        }
+        };
+        let why = format!("not started: {reason}");
+        journal.record([What::Held { effect: step.effect.clone(), why: why.clone() }])?;
+        carried.refused.extend(step.effect.machine().map(|name| (name.clone(), reason.to_string())));
+        hear.on_progress(&Progress::StepHeld { at: world.ports.clock.now(), step, why });
+        carried.skip_steps(schedule.drop_with_followers(index, &reason.to_string()), hear);
     }
     journal.record(begun.iter().map(|(_, step, _)| What::Started { effect: step.effect.clone() }))?;
     let at = world.ports.clock.now();
@@ -269,10 +307,7 @@ fn record_step_ends(
                     schedule.mark_succeeded(index);
                     continue;
                 }
-                for (step, why) in schedule.mark_failed(index, &why) {
-                    carried.skipped += 1;
-                    hear.on_progress(&Progress::StepSkipped { step, why });
-                }
+                carried.skip_steps(schedule.mark_failed(index, &why), hear);
             }
         }
     }
@@ -378,9 +413,7 @@ async fn run_effect(world: &World, effect: &Effect, hold: &mut ObstacleReporter)
                 .await
         }
         Effect::Uncordon { machine } => pods::uncordon_node(world, machine).await,
-        Effect::Restart { machine, voted, renew } => {
-            system::restart_if_safe(world, machine, *voted, *renew).await
-        }
+        Effect::Restart { machine, renew, .. } => system::probe_and_restart(world, machine, *renew).await,
         Effect::WriteSecretFiles { machine, digest } => {
             secret_files::write_files(world, machine, digest.as_ref()).await
         }

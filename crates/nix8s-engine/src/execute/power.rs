@@ -23,7 +23,6 @@ use super::failure::run_checked;
 use super::failure::transient;
 use super::failure::with_hint;
 use super::system::REBOOT_TIMEOUT;
-use super::system::check_restart;
 use super::unlock::unlock_if_locked;
 use crate::port::ExecError;
 use crate::progress::StepPhase;
@@ -33,19 +32,15 @@ use crate::world::World;
 /// unit 90 seconds.
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(300);
 
-/// Reboots a machine, and waits for its next boot. Rule 4 is checked again first, because the drain may have taken minutes.
+/// Reboots a machine, and waits for its next boot.
 pub async fn reboot_machine(world: &World, name: &MachineName, boot: &str) -> StepResult {
     let machine = find_machine(world, name)?;
-    match check_restart(world, machine, true).await? {
-        (probe, _) if probe.boot_id.as_deref() != Some(boot) => {
-            return Ok(Some("the machine had already rebooted".to_owned()));
-        }
-        (_, Some(why)) => return Err(transient(why)),
-        (_, None) => {}
-    }
     let command = on_node::reboot(machine, boot);
     match world.exec(&command).await {
         Ok(output) if output.status != 0 => return Err(from_exit_status("rebooting", &output)),
+        Ok(output) if output.stdout.trim() == on_node::HAS_REBOOTED => {
+            return Ok(Some("the machine had already rebooted".to_owned()));
+        }
         Ok(_) | Err(ExecError::Lost | ExecError::TimedOut) => {}
         Err(error) => return Err(from_exec_error("rebooting", &error)),
     }

@@ -34,6 +34,8 @@ struct Entry {
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum State {
     Left,
+    /// Taken from its lane, and not started yet.
+    AtGuard,
     Begun,
     Over,
     /// Left for the next plan.
@@ -109,18 +111,23 @@ impl Schedule {
     }
 
     /// Takes the next step that can start. The step occupies a slot in its lane until it ends.
-    pub fn start_next(&mut self) -> Option<(usize, Arc<Step>)> {
+    pub fn take_next(&mut self) -> Option<(usize, Arc<Step>)> {
         for lane in self.lanes.values_mut() {
             if lane.free == 0 {
                 continue;
             }
             if let Some(index) = lane.ready.pop_front() {
                 lane.free -= 1;
-                self.entries[index].state = State::Begun;
+                self.entries[index].state = State::AtGuard;
                 return Some((index, self.entries[index].step.clone()));
             }
         }
         None
+    }
+
+    /// Marks a step that has passed the guard as started.
+    pub fn mark_begun(&mut self, index: usize) {
+        self.entries[index].state = State::Begun;
     }
 
     /// Leaves steps that have not started to the next plan. Work that has begun on a machine is finished.
@@ -167,7 +174,7 @@ impl Schedule {
         self.drop_followers(index, why)
     }
 
-    /// Drops a step that [`Self::start_next`] returned, and the steps that depend on it.
+    /// Drops a step that [`Self::take_next`] returned, and the steps that depend on it.
     pub fn drop_with_followers(&mut self, index: usize, why: &str) -> Vec<(Arc<Step>, String)> {
         self.finish_entry(index);
         let step = self.entries[index].step.clone();
@@ -203,6 +210,9 @@ impl Schedule {
 
     /// Steps that neither started, nor were dropped, nor left for the next plan.
     pub fn pending_steps(&self) -> impl Iterator<Item = Arc<Step>> {
-        self.entries.iter().filter(|entry| entry.state == State::Left).map(|entry| entry.step.clone())
+        self.entries
+            .iter()
+            .filter(|entry| matches!(entry.state, State::Left | State::AtGuard))
+            .map(|entry| entry.step.clone())
     }
 }

@@ -11,7 +11,6 @@ use super::blocked::ObstacleReporter;
 use super::failure::run_checked;
 use super::failure::transient;
 use super::gates;
-use super::system;
 use crate::user_secrets;
 use crate::world::World;
 
@@ -37,9 +36,6 @@ pub async fn write_files(world: &World, name: &MachineName, digest: Option<&Stri
 /// previous secret back.
 pub async fn restart_units(world: &World, name: &MachineName, hold: &mut ObstacleReporter) -> StepResult {
     let machine = find_machine(world, name)?;
-    if let (_, Some(why)) = system::check_restart(world, machine, true).await? {
-        return Err(transient(why));
-    }
     run_checked(world, "restarting the units", &on_node::restart_stale_units(machine)).await?;
     if let Ok(Answer::No(why) | Answer::NotAsked(why)) | Err(gates::BrokenSwitch(why)) =
         gates::wait_for_checks(world, machine, hold).await

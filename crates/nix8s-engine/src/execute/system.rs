@@ -1,10 +1,7 @@
 //! Updates a machine's system: build, switch with automatic rollback, and the related commands.
 
-use std::pin::pin;
 use std::time::Duration;
 
-use futures_util::StreamExt;
-use futures_util::stream::FuturesUnordered;
 use nix8s_core::model::Distribution;
 use nix8s_core::model::Machine;
 use nix8s_core::model::MachineName;
@@ -13,10 +10,7 @@ use nix8s_core::model::Role;
 use nix8s_core::model::StorePath;
 use nix8s_core::model::Version;
 use nix8s_core::state::event::Failure;
-use nix8s_core::state::observed::EtcdMember;
 use nix8s_core::state::observed::Probe;
-use nix8s_core::state::observed::is_healthy_voter;
-use nix8s_core::state::observed::is_needed_for_quorum;
 use nix8s_core::tool::etcd;
 use nix8s_core::tool::k0s;
 use nix8s_core::tool::k3s;
@@ -38,7 +32,7 @@ use super::failure::transient;
 use super::failure::with_hint;
 use super::kubelet::renew_certificate;
 use super::unlock::unlock_if_locked;
-use crate::observe::machine::inspect_machine;
+use crate::observe::survey::probe_machine;
 use crate::port::ExecError;
 use crate::state::evaluations::find_evaluation;
 use crate::state::layout;
@@ -245,32 +239,13 @@ pub async fn upgrade_components(
     Ok(None)
 }
 
-/// Restarts k3s, k0s or the kubelet. Rule 4 is checked again first: an etcd member is not restarted if it has recovered, or if
-/// quorum needs or may need its vote.
-pub async fn restart_if_safe(world: &World, name: &MachineName, voted: bool, renew: bool) -> StepResult {
+/// Restarts k3s, k0s or the kubelet.
+pub async fn probe_and_restart(world: &World, name: &MachineName, renew: bool) -> StepResult {
     let machine = find_machine(world, name)?;
-    match check_restart(world, machine, voted).await? {
-        // A node that was not Ready may have recovered; expired certificates have not.
-        (_, Some(why)) if renew => Err(transient(why)),
-        (_, Some(why)) => Ok(Some(why)),
-        (probe, None) => restart_kubernetes(world, machine, &probe, renew).await,
-    }
-}
-
-/// Probes a machine. Returns the probe and, if the machine's etcd member must not be restarted now, the reason.
-pub(super) async fn check_restart(
-    world: &World,
-    machine: &Machine,
-    voted: bool,
-) -> Result<(Probe, Option<String>), Failure> {
-    let asked = run_checked(world, "checking its etcd", &on_node::probe(machine)).await?;
-    let probe = on_node::parse_probe(&asked.stdout).map_err(|e| transient(e.to_string()))?;
-    let why = if probe.datastore && !probe.sqlite {
-        find_reason_not_to_restart(world, &machine.name, voted, probe.etcd.clone()).await
-    } else {
-        None
-    };
-    Ok((probe, why.map(|why| format!("not restarted: {why}"))))
+    let probe = probe_machine(world, machine)
+        .await
+        .map_err(|why| transient(format!("checking its certificates: {why}")))?;
+    restart_kubernetes(world, machine, &probe, renew).await
 }
 
 /// Restarts Kubernetes on a machine whose vote in etcd is not needed.
@@ -351,44 +326,11 @@ async fn is_another_fragmented(world: &World, name: &MachineName) -> bool {
     false
 }
 
-/// Finds a reason not to restart an etcd member. Uses the member list that the machine itself reports (`own`), or else the list of
-/// another control plane.
-async fn find_reason_not_to_restart(
-    world: &World,
-    name: &MachineName,
-    voted: bool,
-    own: Option<Vec<EtcdMember>>,
-) -> Option<&'static str> {
-    if !voted && own.as_ref().is_some_and(|members| is_healthy_voter(members, name)) {
-        return Some("its etcd member is healthy again");
-    }
-    let members = match own {
-        None => fetch_members_from_peer(world, name).await,
-        own => own,
-    };
-    match members {
-        Some(members) if is_needed_for_quorum(&members, name) => Some("etcd needs this member for quorum"),
-        // With `voted`, the state of etcd was known when the plan was made. Without it, the restart was planned because that state
-        // was unknown.
-        None if voted => Some(
-            "etcd may need this member for quorum, and no control plane can report the state of etcd any more",
-        ),
-        Some(_) | None => None,
-    }
-}
-
 /// The other control planes. Without a readable history, none of them is known to speak for the current etcd.
-fn list_peers<'w>(world: &'w World, name: &'w MachineName) -> impl Iterator<Item = &'w Machine> {
+pub(super) fn list_peers<'w>(world: &'w World, name: &'w MachineName) -> impl Iterator<Item = &'w Machine> {
     world
         .list_current_control_planes()
         .unwrap_or_default()
         .into_iter()
         .filter(move |other| other.name != *name)
-}
-
-/// Fetches the etcd member list from the first other control plane that reports one.
-pub async fn fetch_members_from_peer(world: &World, name: &MachineName) -> Option<Vec<EtcdMember>> {
-    let others = list_peers(world, name);
-    let asked: FuturesUnordered<_> = others.map(|machine| inspect_machine(world, &machine.name)).collect();
-    pin!(asked.filter_map(async |seen| seen.probe?.etcd)).next().await
 }

@@ -216,7 +216,12 @@ impl Run<'_> {
         if outcome.done == plan.steps.len() {
             Ok(())
         } else {
-            Err(first_failure.unwrap_or(ProcedureError::Interrupted))
+            let refusal = outcome
+                .refused
+                .into_iter()
+                .next()
+                .map(|(machine, cause)| ProcedureError::Failed { machine, cause });
+            Err(first_failure.or(refusal).unwrap_or(ProcedureError::Interrupted))
         }
     }
 }

@@ -6,8 +6,7 @@ use nix8s_core::state::observed::Cordon;
 use crate::world::World;
 
 impl World {
-    /// Checks rule 18 when nix8s interrupts or removes a machine. nix8s is not responsible for copies that were lost after its
-    /// last observation, but is responsible for copies on machines that the same plan interrupts.
+    /// Checks rule 18 when nix8s interrupts or removes a machine. Copies on machines that the same plan interrupts do not count.
     pub(crate) fn check_copies(&mut self, name: &MachineName, what: &str) {
         if self.is_taken_down() {
             return;
@@ -23,7 +22,7 @@ impl World {
                 && others.peek().is_some()
                 && others.all(|(other, copy)| match self.serves_copy(copies, other) {
                     true => is_interrupted(other),
-                    false => copy.old_since < observed,
+                    false => self.was_noticeable(copy.old_since),
                 })
         });
         if let Some(volume) = broken.map(|(volume, _)| volume.clone()) {

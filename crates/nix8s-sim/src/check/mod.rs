@@ -71,6 +71,8 @@ pub struct Check {
     pub(crate) fleet_since: Ms,
     /// When the last observation began.
     pub(crate) observed: Ms,
+    /// When nix8s sent the request that is taking effect.
+    pub(crate) request_sent: Ms,
     /// Machines that this run interrupted or removed.
     pub(crate) affected: BTreeSet<MachineName>,
     /// Control planes that nix8s took down and that are not back yet.
@@ -115,6 +117,7 @@ impl Check {
             calls: VecDeque::new(),
             fleet_since: Ms::MIN,
             observed: Ms::MIN,
+            request_sent: Ms::MIN,
             affected: BTreeSet::new(),
             taken: BTreeSet::new(),
             answered: BTreeMap::new(),

@@ -3,14 +3,40 @@
 use nix8s_core::model::MachineName;
 use nix8s_core::model::approval::Risk;
 
+use crate::world::Ms;
+use crate::world::SECOND;
 use crate::world::World;
 use crate::world::etcd::Etcd;
 
+/// How long before a request a member or a copy may fail without nix8s noticing. No check can be at the same moment as its action.
+pub const UNAVOIDABLE_GAP: Ms = 5 * SECOND;
+
 impl World {
+    /// Whether nix8s could have noticed a failure at this time before it sent the current request.
+    pub(super) fn was_noticeable(&self, failed_at: Ms) -> bool {
+        failed_at.saturating_add(UNAVOIDABLE_GAP) < self.check.request_sent
+    }
+
+    /// Counts the other voters that work, or have failed too recently to be noticed.
+    fn count_staying_voters(&self, name: &MachineName) -> usize {
+        let others = self.common.etcd.iter().flat_map(Etcd::voters).filter(|other| *other != name);
+        let hosts = others.filter_map(|other| self.hosts.get(other));
+        hosts
+            .filter(|host| {
+                self.is_healthy_voter(host) || !(host.health.well || self.was_noticeable(host.health.since))
+            })
+            .count()
+    }
+
+    /// Checks that a working etcd of three or more voters keeps its quorum without this machine.
+    pub(crate) fn check_quorum_remains(&mut self, name: &MachineName, what: &str) {
+        let ((all, working), staying) = (self.voters(), self.count_staying_voters(name));
+        if all >= 3 && self.has_quorum() && working.contains(name) && staying * 2 <= all {
+            self.record_violation("r4", name, format!("{what} leaves {staying} of {all} voters"));
+        }
+    }
+
     /// Checks rule 4 when nix8s stops the etcd of a machine, temporarily or permanently.
-    ///
-    /// nix8s is not responsible for members that failed after its last observation, but is responsible for members that it took
-    /// down itself.
     pub(crate) fn check_control_plane_down(&mut self, name: &MachineName, what: &str) {
         let (all, working) = self.voters();
         // Without a quorum, restarting a member cannot make anything worse.
@@ -25,24 +51,14 @@ impl World {
             self.check.taken.insert(name.clone());
             return;
         }
-        let others: Vec<MachineName> =
-            self.common.etcd.iter().flat_map(Etcd::voters).filter(|m| *m != name).cloned().collect();
-        let down_by_us: Vec<&MachineName> =
-            others.iter().filter(|m| self.check.taken.contains(*m) && !working.contains(m)).collect();
-        let down = others
-            .iter()
-            .filter(|m| !working.contains(m) && (self.check.taken.contains(*m) || self.is_known_unhealthy(m)))
-            .count();
-        let staying = others.len() - down;
-        let text = if let Some(other) = down_by_us.first() {
-            Some(format!("{what} while nix8s has also taken {other} down"))
-        } else if staying * 2 <= all {
-            Some(format!("{what} leaves {staying} of {all} voters"))
-        } else {
-            None
-        };
-        if let Some(text) = text {
-            self.record_violation("r4", name, text);
+        let is_down_by_us =
+            |other: &&MachineName| self.check.taken.contains(*other) && !working.contains(other);
+        let other = self.common.etcd.iter().flat_map(Etcd::voters).find(is_down_by_us).cloned();
+        match other {
+            Some(other) => {
+                self.record_violation("r4", name, format!("{what} while nix8s has also taken {other} down"));
+            }
+            None => self.check_quorum_remains(name, what),
         }
         self.check.taken.insert(name.clone());
     }
@@ -53,9 +69,7 @@ impl World {
         if all < 2 || !working.contains(name) {
             return;
         }
-        let others = || self.common.etcd.iter().flat_map(Etcd::voters).filter(|m| *m != name);
-        let down = others().filter(|m| !working.contains(m) && self.is_known_unhealthy(m)).count();
-        let staying = all - 1 - down;
+        let staying = self.count_staying_voters(name);
         if staying * 2 < all {
             self.record_violation("r4", name, format!("leaving etcd leaves {staying} of {} voters", all - 1));
         }

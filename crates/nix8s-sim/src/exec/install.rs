@@ -180,7 +180,7 @@ fn kexec_into_installer(world: &mut World, name: &MachineName) -> Option<Connect
     host.kube.start += 1;
     let boots = host.boots;
     world.refresh(name);
-    Some(Connection { name: name.clone(), boots })
+    Some(Connection { name: name.clone(), boots, sent: world.now })
 }
 
 /// Simulates disko, which erases the system disk, the etcd disk, and the disks whose data the user has given up. All other disks

@@ -50,6 +50,8 @@ pub struct SimExec {
 struct Connection {
     name: MachineName,
     boots: u32,
+    /// When nix8s sent the command.
+    sent: Ms,
 }
 
 fn succeed_with(stdout: impl Into<String>) -> Output {
@@ -94,6 +96,7 @@ impl Exec for SimExec {
                 .shared
                 .with_world(|w| on_node::access_shared_record(w, ssh.host.as_deref(), command));
         }
+        let sent = self.shared.with_world(|w| w.now);
         let fault = self.shared.draw_call_fault(&stream);
         match fault {
             Some(CallFault::Fails) => {
@@ -122,12 +125,13 @@ impl Exec for SimExec {
         if let Some((phase, name)) = find_started_phase(command) {
             self.shared.with_world(|w| w.check_phase_start(phase, &name));
         }
+        self.shared.with_world(|w| w.check.request_sent = sent);
         let resolved = self.shared.with_world(|w| lima::resolve_address(w, command));
         let command = &*resolved;
         let result = match &command.on {
             _ if is_user_command(command) => self.run_user_command(command).await,
             Host::Here => self.run_here(command).await,
-            Host::Machine { ssh, .. } => self.run_on_machine(ssh.host.as_deref(), command).await,
+            Host::Machine { ssh, .. } => self.run_on_machine(ssh.host.as_deref(), command, sent).await,
         };
         self.shared.pass_kill_point().await;
         let result = if fault == Some(CallFault::LostAfter) { Err(ExecError::Lost) } else { result };
@@ -165,7 +169,7 @@ fn connect_to_address(world: &World, address: Option<&str>) -> Result<Connection
     if !host.key_known {
         return Err(ExecError::WrongKey { fingerprint: format!("SHA256:{}", host.uuid) });
     }
-    Ok(Connection { name: host.name.clone(), boots: host.boots })
+    Ok(Connection { name: host.name.clone(), boots: host.boots, sent: world.now })
 }
 
 impl SimExec {
@@ -194,6 +198,7 @@ impl SimExec {
                 return Err(ExecError::Lost);
             }
             let cut = w.now < host.operator_cut;
+            w.check.request_sent = to.sent;
             let output = f(w, &to.name);
             if cut { Err(ExecError::Lost) } else { Ok(output) }
         })

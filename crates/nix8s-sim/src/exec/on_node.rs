@@ -32,6 +32,7 @@ use nix8s_core::tool::on_node::system::DESCRIPTION;
 use nix8s_core::tool::on_node::system::FIND_TEXTS;
 use nix8s_engine::port::ExecError;
 
+use super::Connection;
 use super::SimExec;
 use super::connect_to_address;
 use super::fail_with;
@@ -56,9 +57,10 @@ impl SimExec {
         &self,
         address: Option<&str>,
         command: &Command,
+        sent: Ms,
     ) -> Result<Output, ExecError> {
         let to = match self.shared.with_world(|w| connect_to_address(w, address)) {
-            Ok(to) => to,
+            Ok(to) => Connection { sent, ..to },
             Err(error) => {
                 // A timeout takes long, a refusal does not.
                 let takes = if error == ExecError::TimedOut { (10, 10) } else { (0, 1) };

@@ -114,6 +114,9 @@ fn begin_switch(
     world.check_switch(name, path, reboots || restarts);
     if reboots {
         world.check_drained_before_reboot(name);
+        if !world.is_being_restored() {
+            world.check_copies(name, "a switch");
+        }
     }
     world.start_switch(name, path, nonce, reboot, action);
     succeed_with(if reboots { REBOOT_MESSAGE } else { "" })
@@ -156,6 +159,8 @@ fn switch_without_rollback(
     }
     if reboots {
         world.check_drained_before_reboot(name);
+        world.check_quorum_remains(name, "a rollback");
+        world.check_copies(name, "a rollback");
         world.reboot(name);
     } else {
         world.activate(name, path);

@@ -96,7 +96,7 @@ pub const RULES: &[RuleRow] = rows! {
     1 UnknownIsNotAbsent "unknown is not absent" [Plan];
     2 NeverErasedTwice "never erased twice" [Plan, Machine];
     3 InitialisedOnce "initialised once" [Plan];
-    4 EtcdQuorum "etcd keeps its majority" [Plan];
+    4 EtcdQuorum "etcd keeps its majority" [Plan, Executor];
     5 MaxUnavailable "workers stay available" [Plan];
     6 CopyBeforeDrain "copied before drained" [Plan];
     7 RollHalts "a rollout stops" [Plan];
@@ -110,7 +110,7 @@ pub const RULES: &[RuleRow] = rows! {
     15 DiskConfirmed "the disk is the planned one" [Machine];
     16 FailedSystems "failed systems are not retried" [Plan];
     17 BlastRadius "few machines at a time" [Plan];
-    18 VolumeCopies "volumes keep a copy" [Plan];
+    18 VolumeCopies "volumes keep a copy" [Plan, Executor];
     19 SystemFits "the system fits the hardware" [Plan, Executor];
     20 OneCluster "never two clusters" [Plan];
     21 ReplacementWorks "data stays until its replacement works" [Plan];

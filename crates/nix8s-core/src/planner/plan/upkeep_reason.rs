@@ -14,6 +14,13 @@ macro_rules! add_upkeep_reasons {
         "{name} rolled back from {system}, which it was testing. To install that system, run {} or change the configuration"
         => Rebuild { machine: name };
 
+    // What has changed between a plan and its step.
+    [Unknown] StateIsUnknown { name: MachineName, why: String } "{name} could not be checked again: {why}";
+    [Unknown] CordonIsUnknown { name: MachineName } "the API server could not confirm that {name} is still cordoned";
+    [Earlier] CordonIsGone { name: MachineName } "{name} is no longer cordoned, and may run pods again";
+    [Earlier] MemberHasRecovered { name: MachineName } "the etcd member on {name} is healthy again";
+    [Quorum] OtherMemberIsUnhealthy { name: MachineName, other: String } "{name} is not restarted: the etcd member {other} is unhealthy";
+
     // Workloads.
     [Workloads] AwaitsWorkload { name: MachineName, workload: String, ready: u32, needed: u32, other: MachineName }
         "{name} waits until {workload} has recovered from the work on {other} ({ready} of {needed} pods are ready). To go on without it, {}"

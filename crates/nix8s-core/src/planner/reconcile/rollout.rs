@@ -4,6 +4,7 @@ use super::assessment::change::ChangeClass;
 use super::assessment::change::list_differences;
 use super::assessment::change::needs_reboot;
 use super::assessment::context::PlanContext;
+use super::assessment::situation::Situation;
 use super::assessment::unattended::compute_drain_timeout;
 use super::assessment::view::MachineView;
 use super::builder::PlanBuilder;
@@ -132,6 +133,28 @@ fn plan_uncordon(view: &MachineView<'_>) -> Option<PlannedEffect> {
     view.node
         .is_seen_as(|node| node.cordon != Cordon::Foreign)
         .then(|| (Effect::Uncordon { machine: view.name.clone() }, Purpose::PodsMayReturn))
+}
+
+/// Lets pods return to a node that was drained for its removal, if etcd or a volume needs the machine by now.
+pub(super) fn plan_uncordon_of_blocked_removal(
+    cx: &PlanContext<'_>,
+    view: &MachineView<'_>,
+    out: &mut PlanBuilder<'_, '_>,
+) {
+    let is_needed = cx.disruptions.refused.get(view.name).is_some_and(|refusal| {
+        matches!(
+            refusal.reason,
+            Reason::BreaksMajority { .. }
+                | Reason::HasLastCopyOfVolume { .. }
+                | Reason::HasOnlyCopyOfVolume { .. }
+        )
+    });
+    let leaves =
+        || matches!(view.situation, Situation::Leave | Situation::LeaveToErase) || view.changes_role();
+    let works = view.node.is_seen_as(|node| node.ready) && view.probe.is_some_and(|probe| probe.kubelet);
+    if is_needed && leaves() && works && view.is_our_cordon() {
+        out.add_step(Risk::None, Effect::Uncordon { machine: view.name.clone() }, Purpose::PodsMayReturn);
+    }
 }
 
 /// Plans the cordon and drain of a node. An existing cordon, such as the user's, is not changed.

@@ -23,6 +23,8 @@ use crate::model::Action;
 use crate::model::Reboot;
 use crate::model::Role;
 use crate::model::approval::Risk;
+use crate::planner::guard::Conditions;
+use crate::planner::guard::FreshFacts;
 use crate::planner::plan::Day;
 use crate::planner::plan::PlannedEffect;
 use crate::planner::plan::Purpose;
@@ -64,6 +66,7 @@ pub(super) fn plan(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>) {
         out.add_wait_until(Some(name), reason, cx.now + VOLUME_SYNC_INTERVAL);
     }
     for view in cx.views.values() {
+        super::rollout::plan_uncordon_of_blocked_removal(cx, view, out);
         let Some(machine) = view.machine.filter(|_| view.situation != Situation::Paused) else { continue };
         if view.has_unconfirmed_switch() {
             match find_system_to_confirm(cx, view) {
@@ -417,6 +420,11 @@ fn plan_rollback(
                 view.node.is_seen_as(|node| !node.ready || node.is_paused()) || view.is_our_cordon();
             let runs_pods = view.current_role().is_some() && !is_empty;
             let live = runs_pods || cx.cluster.upgrade.reboot == Reboot::Never;
+            let members = super::assessment::restarts::find_reported_members(view).or(cx.etcd);
+            let facts = FreshFacts { probe: view.probe, node: view.node, members };
+            if let Some(reason) = Conditions::for_rollback(live).find_obstacle(name, facts) {
+                return out.add_wait(Some(name), reason);
+            }
             let effect = Effect::Rollback { machine: name.clone(), to: to.clone(), live };
             out.add_step(Risk::None, effect, Purpose::SystemFailed { why });
         }

@@ -1,12 +1,10 @@
-//! The restarts of a rotation. A restart waits until etcd can spare the machine, and ends when the machine works again.
+//! The restarts of a rotation. A restart ends when the machine works again.
 
 use std::time::Duration;
 
 use nix8s_core::model::Machine;
 use nix8s_core::state::event::Failure;
-use nix8s_core::state::observed::Probe;
 use nix8s_core::state::observed::is_healthy_voter;
-use nix8s_core::state::observed::list_voters;
 use nix8s_core::tool::k3s;
 
 use crate::execute::StepResult;
@@ -24,7 +22,9 @@ const PAUSE_MIN: Duration = Duration::from_secs(2);
 const PAUSE_MAX: Duration = Duration::from_secs(16);
 
 pub async fn renew_certificates(world: &World, machine: &Machine, leader: &Machine) -> StepResult {
-    let probe = wait_for_spare_vote(world, machine).await?;
+    let probe = probe_machine(world, machine)
+        .await
+        .map_err(|why| permanent(format!("checking its certificates: {why}")))?;
     let note = system::restart_kubernetes(world, machine, &probe, true).await?;
     // A member that had no quorum may need the next member's renewal. The plan checks its health afterwards.
     if !probe.datastore || probe.sqlite || probe.sees_quorum() {
@@ -50,28 +50,8 @@ pub async fn reload_tokens(world: &World, machine: &Machine) -> StepResult {
         }
         return Ok(Some("no restart was needed".to_owned()));
     }
-    wait_for_spare_vote(world, machine).await?;
     run_checked(world, "restarting k3s", &k3s::restart(machine)).await?;
     wait_until_working(world, machine).await.map(|()| None)
-}
-
-/// Waits until all etcd members are healthy, unless this machine has no vote to lose (rule 4).
-async fn wait_for_spare_vote(world: &World, machine: &Machine) -> Result<Probe, Failure> {
-    wait_until(world, "waiting for a safe moment to restart", || async {
-        let probe = probe_machine(world, machine).await?;
-        let members = match &probe.etcd {
-            None if probe.datastore && !probe.sqlite => {
-                system::fetch_members_from_peer(world, &machine.name).await
-            }
-            own => own.clone(),
-        };
-        let members = members.filter(|members| is_healthy_voter(members, &machine.name)).unwrap_or_default();
-        match list_voters(&members).find(|member| !member.healthy) {
-            Some(member) => Err(format!("the etcd member {} is unhealthy", member.name)),
-            None => Ok(probe),
-        }
-    })
-    .await
 }
 
 async fn wait_until_working(world: &World, machine: &Machine) -> Result<(), Failure> {

@@ -1,4 +1,4 @@
-//! Effects on members of etcd: health checks, restarts, leaving.
+//! Effects on members of etcd: health checks and leaving.
 
 use nix8s_core::model::Distribution;
 use nix8s_core::model::Role;
@@ -8,11 +8,10 @@ use nix8s_core::state::observed::Probe;
 
 use super::effects::failure;
 use super::effects::run;
-use crate::execute::StepResult;
 use crate::testing::*;
 
 /// What a machine with an etcd datastore reports.
-fn asked(machine: &str, etcd: Option<Vec<EtcdMember>>) -> Reply {
+pub(super) fn asked(machine: &str, etcd: Option<Vec<EtcdMember>>) -> Reply {
     succeed_with(serde_json::to_string(&Probe { datastore: true, etcd, ..probe(machine) }).unwrap())
 }
 
@@ -78,52 +77,6 @@ async fn membership_data_is_written_with_the_server_for_joining_again() {
     let written =
         ["membership.json", "k3s.yaml"].map(|file| format!("w1: nix8s on-node write /var/lib/nix8s/{file}"));
     assert_eq!(fakes.exec.list_commands_with("write"), written);
-}
-
-/// The result of restarting w1, one of three etcd members, whose health is given by w1 itself (`own`) or by cp1
-/// (`other`).
-async fn restarted(voted: bool, own: Option<[bool; 3]>, other: Option<[bool; 3]>) -> (StepResult, usize) {
-    let fakes = Fakes::new();
-    let members = |healthy: [bool; 3]| {
-        std::iter::zip(["cp1", "cp2", "w1"], healthy).map(|(name, healthy)| member(name, healthy)).collect()
-    };
-    fakes.exec.on("w1: nix8s on-node probe", [asked("w1", own.map(members))]);
-    fakes.exec.on("cp1: nix8s on-node probe", [asked("cp1", other.map(members))]);
-    let done =
-        run(&fakes, Distribution::K3s, Effect::Restart { machine: name("w1"), voted, renew: false }).await;
-    (done, fakes.exec.list_commands_with("systemctl restart").len())
-}
-
-fn left_alone(why: &str) -> (StepResult, usize) {
-    (Ok(Some(format!("not restarted: {why}"))), 0)
-}
-
-#[tokio::test(start_paused = true)]
-async fn a_member_of_etcd_that_works_again_is_not_restarted() {
-    let all = Some([true; 3]);
-    assert_eq!(restarted(false, all, None).await, left_alone("its etcd member is healthy again"));
-    // Its etcd was healthy when the plan was made: it is restarted because of its kubelet.
-    assert_eq!(restarted(true, all, None).await, (Ok(None), 1));
-    assert_eq!(restarted(false, Some([true, true, false]), None).await, (Ok(None), 1));
-}
-
-#[tokio::test(start_paused = true)]
-async fn a_member_whose_vote_has_become_needed_is_not_restarted() {
-    let needed = left_alone("etcd needs this member for quorum");
-    assert_eq!(restarted(true, Some([true, false, true]), None).await, needed);
-    // It no longer answers, and the others see that it votes.
-    assert_eq!(restarted(false, None, Some([true, false, true])).await, needed);
-    assert_eq!(restarted(false, None, Some([true, true, false])).await, (Ok(None), 1));
-}
-
-/// An unknown member list does not mean that there are no members.
-#[tokio::test(start_paused = true)]
-async fn a_member_that_voted_is_not_restarted_when_the_state_of_etcd_is_unknown() {
-    let unknown =
-        "etcd may need this member for quorum, and no control plane can report the state of etcd any more";
-    assert_eq!(restarted(true, None, None).await, left_alone(unknown));
-    // It was unknown when the plan was made, too, and the restart was planned for that reason.
-    assert_eq!(restarted(false, None, None).await, (Ok(None), 1));
 }
 
 #[tokio::test(start_paused = true)]

@@ -2,6 +2,7 @@
 
 mod effects;
 mod etcd;
+mod guard;
 mod install;
 mod order;
 mod scripts;

@@ -22,10 +22,10 @@ use crate::stop::Stop;
 use crate::testing::*;
 use crate::world::World;
 
-const ANYTHING: Limits =
+pub(super) const ANYTHING: Limits =
     Limits { covered: Risk::Erases, deadline: Timestamp::MAX, window: Duration::from_secs(3600) };
 
-async fn carry_out(
+pub(super) async fn carry_out(
     world: &World,
     plan: &Plan,
     limits: Limits,
@@ -244,6 +244,7 @@ async fn nothing_begins_after_the_deadline() {
 #[tokio::test(start_paused = true)]
 async fn after_the_window_only_work_that_has_begun_on_a_machine_continues() {
     let fakes = Fakes::new();
+    fakes.exec.on("probe", [succeed_with(serde_json::to_string(&probe("w1")).unwrap())]);
     built(&fakes);
     fakes.exec.on("nix copy", [Reply::Takes(Duration::from_secs(60))]);
     let mut cluster = cluster(Distribution::K3s, &["w1", "w2"]);

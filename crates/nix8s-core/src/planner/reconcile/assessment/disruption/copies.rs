@@ -9,8 +9,9 @@ use super::MachineView;
 use super::Machines;
 use super::Situation;
 use crate::model::MachineName;
+use crate::planner::guard::Absence;
+use crate::planner::guard::check_last_copy;
 use crate::planner::plan::Reason;
-use crate::planner::plan::rule::Rule;
 use crate::state::observed::CopyState;
 use crate::state::observed::Volume;
 
@@ -54,14 +55,9 @@ pub(super) fn list_lagging_machines<'a>(cx: &Machines<'a>) -> BTreeMap<&'a Machi
 
 fn check_volume(c: &Candidate<'_, '_>, volume: &Volume, goes: &dyn Fn(&String) -> bool) -> Option<Reason> {
     let (name, of) = (c.view.name.clone(), volume.name.clone());
-    let Some(first) = volume.others.keys().next() else {
-        // A user who keeps a single copy accepts that the volume is unavailable during an update.
-        let is_lost = Rule::VolumeCopies.forbids(c.kind == Disruption::Leave);
-        return is_lost.then_some(Reason::HasOnlyCopyOfVolume { name, volume: of });
-    };
-    let stays = |(node, state): (&String, &CopyState)| *state == CopyState::UpToDate && !goes(node);
-    if Rule::VolumeCopies.forbids(!volume.others.iter().any(stays)) {
-        return Some(Reason::HasLastCopyOfVolume { name, volume: of, other: first.clone() });
+    let absence = if c.kind == Disruption::Leave { Absence::Permanent } else { Absence::Temporary };
+    if let Some(reason) = check_last_copy(&name, volume, absence, goes) {
+        return Some(reason);
     }
     // This wait is not needed for safety, but a syncing copy should catch up before this machine's copy is interrupted.
     let syncs = volume.others.iter().find(|(_, state)| !c.begun && **state == CopyState::Syncing);
