@@ -1,5 +1,7 @@
 //! One cluster and its ports, shared by the code that observes the cluster and the code that executes steps.
 
+mod tenure;
+
 use std::collections::BTreeMap;
 use std::io;
 use std::pin::pin;
@@ -63,6 +65,9 @@ pub struct World {
     pub saved_plan: Option<Arc<SavedCluster>>,
     membership: Arc<Mutex<Arc<Membership>>>,
     objects: Arc<Mutex<Arc<Wanted>>>,
+    tenure: Arc<tenure::Tenure>,
+    /// Whether commands and requests come from a step, and must therefore stop once another run has taken over.
+    is_for_steps: bool,
 }
 
 impl World {
@@ -88,6 +93,8 @@ impl World {
             skips_systems: false,
             membership,
             objects,
+            tenure: Arc::default(),
+            is_for_steps: false,
         })
     }
 
@@ -152,6 +159,11 @@ impl World {
     /// # Errors
     /// When it is unknown whether or how the command ran; [`ExecError::TimedOut`] when it did not end in time.
     pub async fn exec(&self, command: &Command) -> Result<Output, ExecError> {
+        self.halt_if_overtaken().await;
+        self.run_command(command).await
+    }
+
+    async fn run_command(&self, command: &Command) -> Result<Output, ExecError> {
         let run = pin!(self.ports.exec.run(command));
         let late = pin!(self.ports.clock.sleep(command.timeout));
         match select(run, late).await {
@@ -169,6 +181,19 @@ impl World {
     /// # Errors
     /// When the API server did not answer, or refused the request.
     pub async fn call_api<T>(
+        &self,
+        timeout: Duration,
+        call: impl Future<Output = Result<T, KubeError>>,
+    ) -> Result<T, KubeError> {
+        // The API server does not know about runs, so a step needs an answer about the Lease first.
+        if self.is_for_steps && self.may_lease_have_expired() && !self.renew_lease(timeout).await {
+            return Err(KubeError::Unreachable);
+        }
+        self.halt_if_overtaken().await;
+        Box::pin(self.send_request(timeout, call)).await
+    }
+
+    async fn send_request<T>(
         &self,
         timeout: Duration,
         call: impl Future<Output = Result<T, KubeError>>,
@@ -200,11 +225,16 @@ impl World {
         let commands: Vec<Command> =
             self.forwarded_ports().map(|(name, port)| lima::forward_api_port(name, port)).collect();
         // Errors are ignored: a machine that is switched off is reported elsewhere.
-        let _ = join_all(commands.iter().map(|command| self.exec(command))).await;
+        let _ = join_all(commands.iter().map(|command| self.run_command(command))).await;
     }
 
     /// Waits for a duration on the world's clock.
     pub async fn sleep(&self, duration: Duration) {
         self.ports.clock.sleep(duration).await;
     }
+}
+
+/// The name by which other computers call this computer in their messages.
+pub(crate) fn read_host_name() -> String {
+    rustix::system::uname().nodename().to_string_lossy().into_owned()
 }

@@ -8,6 +8,8 @@ use std::process::Command;
 use std::sync::Arc;
 
 use nix8s_core::state::effect::MetadataPatch;
+use nix8s_core::state::lease::Lease;
+use nix8s_core::state::lease::Target;
 use nix8s_core::state::observed::MANAGED_ANNOTATION;
 use nix8s_engine::port::Kube;
 use nix8s_engine::port::Pod;
@@ -153,8 +155,8 @@ fn in_the_lab() {
                 let patch: MetadataPatch = serde_json::from_str(words[2]).unwrap();
                 format!("{:?}", api.set_metadata(&node(), &patch).await)
             }
-            "claim" => format!("{:?}", api.acquire_lease(words[1], words.get(2).copied()).await),
-            "release" => format!("{:?}", api.release_lease(words[1]).await),
+            "read-lease" => serde_json::to_string(&api.read_lease().await.unwrap()).unwrap(),
+            "write-lease" => format!("{:?}", api.write_lease(&serde_json::from_str(words[1]).unwrap()).await),
             "leave" => format!("{:?}", api.remove_etcd_member(&node()).await),
             other => panic!("{other}?"),
         }
@@ -202,28 +204,32 @@ fn one_computer_at_a_time_has_the_lease() {
     let Some(lab) = Lab::start_or_skip(&[]) else { return };
     let Some(server) = lab.api_server_or_skip() else { return };
     let at = Cluster { lab: &lab, server };
-    let (managed, after_another) =
-        ("Ok(ByThisRun { after_another: false })", "Ok(ByThisRun { after_another: true })");
-    let version = || {
-        let lease = at.get("/apis/coordination.k8s.io/v1/namespaces/kube-system/leases/nix8s");
-        lease["metadata"]["resourceVersion"].as_str().unwrap().to_owned()
+    let read = || serde_json::from_str::<Lease>(&at.port("read-lease")).unwrap();
+    let write = |lease: &Lease| at.port(&format!("write-lease {}", serde_json::json!(lease)));
+    assert_eq!(read(), Lease::default());
+    let target = Target { number: 4, digest: "d".to_owned(), host: "here".to_owned() };
+    let new = Lease {
+        holder: "1".to_owned(),
+        host: "here".to_owned(),
+        run: "r".to_owned(),
+        is_held: true,
+        target,
+        version: String::new(),
     };
-    assert_eq!(at.port("claim here/1"), managed);
-    let before = version();
-    assert_eq!(at.port("claim here/1"), managed);
-    let theirs = format!(r#"Ok(Others {{ host: "here", version: "{}" }})"#, version());
-    assert_eq!(at.port("claim there/2"), theirs);
-    assert_eq!(at.port("release there/2"), "Ok(())");
-    assert_eq!(at.port("claim there/2"), theirs, "it gives back only its own");
-    assert_eq!(at.port(&format!("claim there/2 {before}")), theirs, "it was renewed since");
-    assert_eq!(at.port(&format!("claim there/2 {}", version())), after_another);
-    assert!(at.port("claim here/1").contains(r#"host: "there""#));
-    // The same state directory, after its computer got another name.
-    assert_eq!(at.port("claim renamed/2"), managed);
-    assert_eq!(at.port("release renamed/2"), "Ok(())");
-    assert_eq!(at.port("claim renamed/2"), managed, "no other run had it");
-    assert_eq!(at.port("release renamed/2"), "Ok(())");
-    assert_eq!(at.port("claim here/1"), after_another);
+    assert_eq!([write(&new), write(&new)], ["Ok(true)", "Ok(false)"]);
+    let held = read();
+    assert_eq!(held, Lease { version: held.version.clone(), ..new });
+    assert_eq!([write(&held), write(&held)], ["Ok(true)", "Ok(false)"], "a renewal changes the version");
+    assert_eq!(write(&Lease { is_held: false, ..read() }), "Ok(true)");
+    assert!(!read().is_held && !read().was_taken_from(&held));
+
+    // An earlier release replaces the spec, and keeps the annotation.
+    let path = "/apis/coordination.k8s.io/v1/namespaces/kube-system/leases/nix8s";
+    let mut object = at.get(path);
+    assert_eq!(object["spec"]["holderIdentity"], "here/1");
+    object["spec"] = serde_json::json!({ "holderIdentity": "there/2" });
+    at.server.send_request("PUT", path, &object.to_string()).unwrap();
+    assert!(read().was_taken_from(&held) && read().target.supersedes(4, "d"));
 }
 
 /// Without a virtual address, each control plane has its own, and the kubeconfig names one of them.

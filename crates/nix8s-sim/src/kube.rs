@@ -5,6 +5,7 @@ use std::sync::Arc;
 use async_trait::async_trait;
 use nix8s_core::model::MachineName;
 use nix8s_core::state::effect::MetadataPatch;
+use nix8s_core::state::lease::Lease;
 use nix8s_core::state::observed::CORDON_ANNOTATION;
 use nix8s_core::state::observed::Cordon;
 use nix8s_core::state::observed::ObservedApi;
@@ -16,7 +17,6 @@ use nix8s_core::state::vitals::ApiVitals;
 use nix8s_engine::port::EvictionOutcome;
 use nix8s_engine::port::Kube;
 use nix8s_engine::port::KubeError;
-use nix8s_engine::port::LeaseOutcome;
 use nix8s_engine::port::Objects;
 use nix8s_engine::port::Pod;
 
@@ -111,15 +111,15 @@ impl Kube for SimKube {
     }
 
     // The Lease takes no time and draws no random numbers, so that its renewals do not change the course of a seed.
-    async fn acquire_lease(&self, me: &str, outlived: Option<&str>) -> Result<LeaseOutcome, KubeError> {
+    async fn read_lease(&self) -> Result<Lease, KubeError> {
         self.shared
-            .with_world(|w| w.is_api_reachable().then(|| w.acquire_lease(me, outlived)))
+            .with_world(|w| w.is_api_reachable().then(|| w.common.lease.clone().unwrap_or_default()))
             .ok_or(KubeError::Unreachable)
     }
 
-    async fn release_lease(&self, me: &str) -> Result<(), KubeError> {
+    async fn write_lease(&self, lease: &Lease) -> Result<bool, KubeError> {
         self.shared
-            .with_world(|w| w.is_api_reachable().then(|| w.release_lease(me)))
+            .with_world(|w| w.is_api_reachable().then(|| w.write_lease(lease)))
             .ok_or(KubeError::Unreachable)
     }
 

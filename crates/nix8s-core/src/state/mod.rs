@@ -6,6 +6,7 @@ pub mod effect;
 pub mod event;
 pub mod history;
 pub mod hold;
+pub mod lease;
 pub mod membership;
 pub mod observed;
 pub mod roster;

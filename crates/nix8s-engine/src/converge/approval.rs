@@ -77,6 +77,9 @@ impl Run<'_> {
         let forecast = forecast_steps(&self.world.cluster, seen.clone(), plan, &self.world.approval);
         let risk = forecast.iter().map(|step| step.risk).max().unwrap_or(Risk::None).max(risk_now);
         let systems = describe_system_changes(&self.world, seen, plan, &forecast).await;
+        if approver.waits_for_person() {
+            self.claim.release(&self.world).await;
+        }
         let asked_at = self.world.ports.clock.now();
         let covered = match approver.ask(plan, &forecast, &systems, risk).await {
             Answer::UpTo(covered) if covered >= risk_now => covered,

@@ -9,18 +9,18 @@ use std::time::Duration;
 
 use jiff::SignedDuration;
 use jiff::Timestamp;
+use nix8s_core::state::lease::LEASE_DURATION;
+use nix8s_core::state::lease::Lease;
+use nix8s_core::state::lease::Target;
 use tokio::task::JoinHandle;
 
 use crate::port::KubeError;
-use crate::port::LeaseOutcome;
 use crate::progress::Observer;
 use crate::progress::Progress;
 use crate::state::layout;
 use crate::world::API_REQUEST_TIMEOUT;
 use crate::world::World;
-
-/// How long a Lease lasts after its last renewal.
-const LEASE_DURATION: SignedDuration = SignedDuration::from_secs(60);
+use crate::world::read_host_name;
 
 /// How often the Lease is renewed. A control plane that restarts may cost one or two renewals.
 const RENEW_INTERVAL: Duration = Duration::from_secs(10);
@@ -39,12 +39,18 @@ pub(super) struct Claim {
     other: Option<OtherHolder>,
     /// Whether the user was warned that the API server refuses the Lease.
     has_warned: bool,
+    /// The target in the Lease, as it was last read.
+    target: Target,
+    /// The number of the latest target that this run may replace; `None` until the Lease could be read.
+    known_target: Option<u64>,
+    /// The number of the target that this run has set.
+    own_target: Option<u64>,
 }
 
 /// Another run that has the Lease.
 struct OtherHolder {
     host: String,
-    /// The version of the Lease, and when it was first seen.
+    /// The version of the Lease, and when it was first seen. Empty if the API server has failed since, so that the holder could not renew.
     version: String,
     since: Timestamp,
 }
@@ -58,9 +64,8 @@ pub(super) enum LeaseState {
     HeldBy(String),
 }
 
-/// A Lease that this run has, and the task that renews it.
+/// The task that renews the Lease while this run has it.
 struct HeldLease {
-    me: String,
     renewal: JoinHandle<()>,
 }
 
@@ -81,36 +86,22 @@ impl Claim {
         is_served: bool,
         hear: &mut dyn Observer,
     ) -> io::Result<LeaseState> {
-        if self.held.as_ref().is_some_and(|held| !held.renewal.is_finished()) {
+        if self.held.is_some() {
             return Ok(LeaseState::Kept);
         }
-        self.held = None;
         let (store, now) = (&world.ports.store, world.ports.clock.now());
         if !is_served {
             return Ok(self.decide_without_api(now));
         }
         let known = store.read(layout::ID)?.and_then(|id| String::from_utf8(id).ok());
         let id = known.clone().unwrap_or_else(|| world.run.clone());
-        let me = format!("{}/{id}", rustix::system::uname().nodename().to_string_lossy());
-        let outlived = self.other.as_ref().filter(|other| now.duration_since(other.since) >= LEASE_DURATION);
-        let outlived = outlived.map(|other| other.version.as_str());
-        match world.call_api(API_REQUEST_TIMEOUT, world.ports.kube.acquire_lease(&me, outlived)).await {
-            Ok(LeaseOutcome::Others { host, version }) => {
-                if self.other.as_ref().is_none_or(|before| before.version != version) {
-                    self.other = Some(OtherHolder { host: host.clone(), version, since: now });
-                }
-                Ok(LeaseState::HeldBy(host))
-            }
-            Ok(LeaseOutcome::ByThisRun { after_another }) => {
-                if known.is_none() {
+        match world.call_api(API_REQUEST_TIMEOUT, self.take_lease(world, &id)).await {
+            Ok(state) => {
+                if known.is_none() && self.held.is_some() {
                     store.write(layout::ID, id.as_bytes())?;
                 }
-                self.held =
-                    Some(HeldLease { renewal: tokio::spawn(keep_renewing(world.clone(), me.clone())), me });
-                self.other = None;
-                Ok(if after_another { LeaseState::Regained } else { LeaseState::Kept })
+                Ok(state)
             }
-            Ok(LeaseOutcome::NotNeeded) => Ok(LeaseState::Kept),
             Err(KubeError::Unreachable | KubeError::NotReached { .. }) => Ok(self.decide_without_api(now)),
             Err(refused) => {
                 if !std::mem::replace(&mut self.has_warned, true) {
@@ -124,19 +115,100 @@ impl Claim {
         }
     }
 
+    /// Takes the Lease unless another state directory holds it. A holder with the same `id` has ended, because this run has the lock.
+    async fn take_lease(&mut self, world: &World, id: &str) -> Result<LeaseState, KubeError> {
+        let now = world.ports.clock.now();
+        let stored = world.ports.kube.read_lease().await?;
+        let is_of_other = !stored.holder.is_empty() && stored.holder != id;
+        if is_of_other && stored.is_held {
+            self.other.take_if(|other| other.version != stored.version);
+            let other = self.other.get_or_insert_with(|| OtherHolder {
+                host: stored.host.clone(),
+                version: stored.version.clone(),
+                since: now,
+            });
+            if now.duration_since(other.since) < LEASE_DURATION {
+                return Ok(LeaseState::HeldBy(stored.host));
+            }
+        }
+        self.note_target(&stored.target);
+        let own = Lease {
+            holder: id.to_owned(),
+            host: read_host_name(),
+            run: world.run.clone(),
+            is_held: true,
+            ..stored
+        };
+        if !world.ports.kube.write_lease(&own).await? {
+            return Ok(LeaseState::HeldBy("another computer".to_owned()));
+        }
+        world.hold_lease(own, now);
+        (self.held, self.other) =
+            (Some(HeldLease { renewal: tokio::spawn(keep_renewing(world.clone())) }), None);
+        Ok(if is_of_other { LeaseState::Regained } else { LeaseState::Kept })
+    }
+
+    /// Reads which configuration the cluster is moving to. While this run holds the Lease, no other run changes that.
+    pub async fn read_target(&mut self, world: &World) {
+        if self.held.is_some() {
+            return;
+        }
+        match world.ports.kube.read_lease().await {
+            Ok(stored) => self.note_target(&stored.target),
+            Err(_) => self.note_outage(),
+        }
+    }
+
+    /// Gives the holder a whole duration to renew the Lease after the API server is back.
+    pub fn note_outage(&mut self) {
+        self.other.iter_mut().for_each(|other| other.version.clear());
+    }
+
+    fn note_target(&mut self, target: &Target) {
+        // A restore lowers the number.
+        self.known_target = Some(self.known_target.map_or(target.number, |known| known.min(target.number)));
+        self.target = target.clone();
+    }
+
+    /// Finds the host that has begun to apply another configuration than `digest` since this run began.
+    pub fn find_later_target(&mut self, digest: &str) -> Option<String> {
+        if self.target.supersedes(self.known_target?, digest) {
+            return Some(self.target.host.clone());
+        }
+        self.known_target = Some(self.target.number);
+        None
+    }
+
+    /// Records in the Lease that the cluster is moving to this run's configuration. The digest changes during a run, for example in an
+    /// upgrade over several releases, which must not look like another run to those that wait.
+    pub async fn set_target(&mut self, world: &World, digest: String) {
+        if self.held.is_none() || self.target.digest == digest {
+            return;
+        }
+        let number = self.target.number.saturating_add(u64::from(!self.has_set_target()));
+        self.target = Target { number, digest, host: read_host_name() };
+        (self.known_target, self.own_target) = (Some(number), Some(number));
+        world.edit_lease(|lease| lease.target = self.target.clone());
+        world.confirm_lease().await;
+    }
+
+    /// Whether the current target is from this run.
+    pub fn has_set_target(&self) -> bool {
+        self.own_target == Some(self.target.number)
+    }
+
     /// Decides the state of the Lease while the API server does not answer. The run continues unless another holder was seen
     /// recently, because the API server itself may need repair.
-    fn decide_without_api(&self, now: Timestamp) -> LeaseState {
+    fn decide_without_api(&mut self, now: Timestamp) -> LeaseState {
+        self.note_outage();
         let other = self.other.as_ref().filter(|other| now.duration_since(other.since) < API_OUTAGE_GRACE);
         other.map_or(LeaseState::Kept, |other| LeaseState::HeldBy(other.host.clone()))
     }
 
     /// Releases the Lease, so that other runs need not wait for it to expire.
     pub async fn release(&mut self, world: &World) {
-        if let Some(held) = self.held.take() {
-            held.renewal.abort();
-            let _ = world.call_api(RELEASE_TIMEOUT, world.ports.kube.release_lease(&held.me)).await;
-        }
+        self.held = None;
+        world.end_tenure(RELEASE_TIMEOUT).await;
     }
 }
 
@@ -173,13 +245,9 @@ impl ExclusiveLease {
     }
 }
 
-/// Renews the Lease until a renewal comes too late and another run takes the Lease over.
-async fn keep_renewing(world: World, me: String) {
+async fn keep_renewing(world: World) {
     loop {
         world.sleep(RENEW_INTERVAL).await;
-        let answer = world.call_api(API_REQUEST_TIMEOUT, world.ports.kube.acquire_lease(&me, None)).await;
-        if matches!(answer, Ok(LeaseOutcome::Others { .. })) {
-            return;
-        }
+        world.renew_lease(API_REQUEST_TIMEOUT).await;
     }
 }

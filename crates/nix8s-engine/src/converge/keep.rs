@@ -138,6 +138,9 @@ impl Run<'_> {
         stop: &mut Stop,
         hear: &mut dyn Observer,
     ) -> Option<Ending> {
+        // A resting service lets other runs in, and begins again if it was overtaken.
+        self.claim.release(&self.world).await;
+        (self.world, self.worked) = (self.world.with_new_tenure(), None);
         let now = self.world.ports.clock.now();
         let waits: &[Wait] = self.plan.as_deref().map_or(&[], |plan| &plan.waits);
         let until = compute_next_observation(waits, now, self.world.cluster.reconciler.interval);

@@ -6,7 +6,9 @@ mod claim;
 mod decisions;
 mod health_watch;
 mod keep;
+mod other_runs;
 mod patience;
+mod pauses;
 mod records;
 mod summary;
 #[cfg(test)]
@@ -21,6 +23,7 @@ use std::time::Duration;
 pub use approval::Answer;
 pub use approval::PlanApprover;
 pub use approval::PreApproved;
+use futures_util::FutureExt;
 use jiff::Timestamp;
 use nix8s_core::model::MachineName;
 use nix8s_core::model::Role;
@@ -64,12 +67,6 @@ use claim::LeaseState;
 pub use keep::LoopEnd;
 pub use keep::keep_converged;
 use nix8s_core::model::approval::Task;
-use patience::Patience;
-use patience::choose_ending_after_waits;
-use patience::compute_next_observation;
-use patience::decide_patience;
-use patience::schedule_early_observation;
-use patience::to_signed_duration;
 use records::RecordWriter;
 use waiting::OpenWaits;
 
@@ -191,6 +188,8 @@ struct Run<'a> {
     deadline: Timestamp,
     /// When something last changed.
     moved: Timestamp,
+    /// When this run last finished a step, unless it has rested since.
+    worked: Option<Timestamp>,
     /// The waits after the last observation.
     waited: Vec<(Option<MachineName>, Cause)>,
     /// Why the platform was not ready at the last observation.
@@ -215,7 +214,7 @@ impl<'a> Run<'a> {
         let now = world.ports.clock.now();
         Ok(Self {
             sharing: Sharing::open(world, journal, Direction::Both)?,
-            world: world.clone(),
+            world: world.with_new_tenure(),
             command: &settings.command,
             began: None,
             covered: settings.covered,
@@ -223,6 +222,7 @@ impl<'a> Run<'a> {
             patience: settings.patience,
             deadline: now + world.cluster.reconciler.timeout,
             moved: now,
+            worked: None,
             waited: Vec::new(),
             platform: None,
             waiting: OpenWaits::default(),
@@ -258,7 +258,10 @@ impl<'a> Run<'a> {
         let mut members = journal.history().machines.values().filter_map(|machine| machine.joined.as_ref());
         let is_data_gone =
             journal.history().destroyed > Some(0) && members.all(|joined| joined.role != Role::ControlPlane);
-        if self.world.approval.destroy && (*ending == Ending::Converged || is_data_gone) {
+        if self.world.approval.destroy
+            && self.world.find_successor().is_none()
+            && (*ending == Ending::Converged || is_data_gone)
+        {
             self.sharing.publish_destruction(&self.world).await;
         }
         self.claim.release(&self.world).await;
@@ -278,27 +281,12 @@ impl<'a> Run<'a> {
         Ok(())
     }
 
-    /// Pauses until the time is over, or the run is stopped or woken. The Lease is released, so other runs may change the cluster
-    /// meanwhile.
-    async fn pause(&mut self, pause: Duration, stop: &mut Stop) -> Option<Ending> {
-        self.claim.release(&self.world).await;
-        let called = async {
-            match &mut self.wake {
-                Some(wake) => wake.wait_for_request().await,
-                None => std::future::pending().await,
-            }
-        };
-        tokio::select! {
-            biased;
-            () = stop.wait_for_level(Level::AfterRunning) => Some(Ending::Interrupted),
-            () = called => None,
-            () = self.world.sleep(pause) => None,
-        }
-    }
-
     /// Publishes the latest events to other computers, unless the user wants the run to stop at once. Returns whether decisions
     /// from other computers have arrived meanwhile.
     async fn share_events(&mut self, journal: &mut Journal, stop: &mut Stop) -> io::Result<bool> {
+        if self.world.find_successor().is_some() {
+            return Ok(false);
+        }
         tokio::select! {
             biased;
             () = stop.wait_for_level(Level::Now) => Ok(false),
@@ -312,7 +300,17 @@ impl<'a> Run<'a> {
         journal: &mut Journal,
         hear: &mut dyn Observer,
     ) -> io::Result<Observed> {
-        let mut seen = observe(&mut self.world, journal, &mut self.sharing, hear).await?;
+        let world = self.world.clone();
+        // An observation can take minutes, so the Lease is read at its start, and without delaying it.
+        let target = self.claim.read_target(&world).then(|()| std::future::pending());
+        let mut seen = tokio::select! {
+            biased;
+            never = target => never,
+            seen = observe(&mut self.world, journal, &mut self.sharing, hear) => seen?,
+        };
+        if seen.api.as_option().is_none() {
+            self.claim.note_outage();
+        }
         add_check_results(&self.world, &mut seen).await;
         Ok(seen)
     }
@@ -325,12 +323,15 @@ impl<'a> Run<'a> {
         stop: &mut Stop,
         hear: &mut dyn Observer,
     ) -> io::Result<Option<Ending>> {
+        if let Some(ending) = self.end_if_overtaken(journal, stop).await? {
+            return Ok(Some(ending));
+        }
         self.world = self.world.with_created_addresses()?;
         marker::record_markers(&*self.world.ports.store, &self.world.cluster, journal)?;
         let mut seen = tokio::select! {
             biased;
             () = stop.wait_for_level(Level::AfterRunning) => return Ok(Some(Ending::Interrupted)),
-            seen = self.observe_and_check(journal, hear) => seen?,
+            seen = Box::pin(self.observe_and_check(journal, hear)) => seen?,
         };
         // A service records its start only when it has work. Until then, the history may describe a run that was killed.
         seen.history.has_backed_up &= self.began.is_some();
@@ -339,7 +340,9 @@ impl<'a> Run<'a> {
         }
         let world = &self.world.clone();
         let now = world.ports.clock.now();
-        let plan = Arc::new(reconcile::plan(&world.cluster, &seen, now, &world.approval));
+        let mut plan = reconcile::plan(&world.cluster, &seen, now, &world.approval);
+        let superseded = self.yield_to_later_target(&seen, &mut plan).await;
+        let plan = Arc::new(plan);
         self.report.cycles += 1;
         let cycle = self.report.cycles;
         let before = self.plan.replace(plan.clone());
@@ -354,6 +357,9 @@ impl<'a> Run<'a> {
         }
         self.records.write(world, &seen, &plan, hear);
 
+        if let Some(wait) = superseded.filter(|_| plan.steps.is_empty()) {
+            return Ok(Some(Ending::WaitsOutside { waits: vec![wait] }));
+        }
         if plan.steps.is_empty() {
             let ending = self.wait_or_end(&plan, seen.at, now, stop, hear).await;
             if ending == Some(Ending::Converged) {
@@ -381,7 +387,7 @@ impl<'a> Run<'a> {
         );
         let round =
             Round { seen: &seen, plan: checked, limits: Limits { covered, deadline: self.deadline, window } };
-        self.carry_out(journal, round, stop, hear).await
+        Box::pin(self.carry_out(journal, round, stop, hear)).await
     }
 
     /// Takes the Lease, and runs the steps of an approved plan.
@@ -400,6 +406,8 @@ impl<'a> Run<'a> {
                 return Ok(None);
             }
             LeaseState::HeldBy(host) => {
+                // A rollout may outlast this run's patience. A service rests instead, which shows the wait in its metrics.
+                self.moved = if self.wake.is_none() { now } else { self.moved };
                 let waits = vec![Wait::new(None, Reason::ChangedElsewhere { host }, None)];
                 let plan = Arc::new(Plan { steps: Vec::new(), waits, ..(*plan).clone() });
                 self.plan = Some(plan.clone());
@@ -407,12 +415,22 @@ impl<'a> Run<'a> {
             }
         }
         self.record_start(journal)?;
-        decisions::record_decisions(world, journal, seen, &plan)?;
+        if !other_runs::is_superseded(&plan) {
+            decisions::record_decisions(world, journal, seen, &plan)?;
+        }
+        self.record_target(seen, &plan).await;
         journal.record(self.waiting.update(&plan.waits, now))?;
 
         let is_progress = patience::is_progress(&plan);
+        let first = self.select_kubeconfig_step(seen, &plan);
+        let plan = first
+            .as_ref()
+            .and_then(|first| CheckedPlan::new(&world.cluster, seen, first, &world.approval).ok())
+            .unwrap_or(plan);
         let carried = execute(world, journal, plan, limits, stop, hear).await?;
         self.share_events(journal, stop).await?;
+        self.worked =
+            if is_progress && carried.done > 0 { Some(world.ports.clock.now()) } else { self.worked };
         self.report.done += carried.done;
         self.report.internal += carried.internal;
         self.report.failed += carried.failed;
@@ -428,71 +446,5 @@ impl<'a> Run<'a> {
         let has_begun = self.report.done + self.report.failed > 0;
         let differences = saved_plan::list_differences(&self.world, seen, plan, has_begun).await;
         if differences.is_empty() { Ok(checked) } else { Err(Ending::Outdated { differences }) }
-    }
-
-    /// Whether to back off before running this plan: it repeats the steps of the previous plan, which changed nothing, and was not
-    /// delayed yet.
-    fn should_back_off(&mut self, before: Option<&Plan>, plan: &Plan) -> bool {
-        if before.is_none_or(|before| before.steps != plan.steps) {
-            self.repeats = 0;
-            self.is_held_back = false;
-        } else {
-            self.is_held_back = !self.is_held_back;
-        }
-        self.is_held_back
-    }
-
-    /// Pauses before the next observation: twice as long each time, up to the interval.
-    async fn back_off(&mut self, stop: &mut Stop) -> Option<Ending> {
-        let interval = self.world.cluster.reconciler.interval;
-        let pause = Duration::from_secs(1 << self.repeats.min(10)).min(interval);
-        self.repeats += 1;
-        self.pause(pause, stop).await
-    }
-
-    /// Handles a plan without steps: ends the run, or pauses until another observation can help.
-    async fn wait_or_end(
-        &mut self,
-        plan: &Plan,
-        probed: Timestamp,
-        now: Timestamp,
-        stop: &mut Stop,
-        hear: &mut dyn Observer,
-    ) -> Option<Ending> {
-        let waits: Vec<(Option<MachineName>, Cause)> =
-            plan.waits.iter().map(|wait| (wait.machine.clone(), wait.cause)).collect();
-        // A platform may take longer to start than the run's patience allows, so a change in its reported state counts as
-        // progress.
-        let starts = |reason: &&Reason| matches!(reason, Reason::PlatformIsNotReady { .. });
-        let platform = plan.waits.iter().filter_map(|wait| wait.reason.as_ref()).find(starts).cloned();
-        if waits != self.waited || platform != self.platform {
-            (self.waited, self.platform) = (waits, platform);
-            self.moved = now;
-        }
-        let settings = &self.world.cluster.reconciler;
-        let mut limit = decide_patience(&plan.waits, settings.interval, self.patience)
-            .allow_for_workloads(&plan.waits, self.world.cluster.gates.workloads.timeout);
-        if self.report.done > 0 {
-            limit = limit.allow_for_new_kinds(&plan.waits);
-        }
-        match limit {
-            Patience::NoneLeft => {
-                let waits = plan.waits.iter().filter(|wait| wait.cause == Cause::NotNamed).cloned();
-                let waits: Vec<Wait> = waits.collect();
-                return Some(if waits.is_empty() { Ending::Converged } else { Ending::InPart { waits } });
-            }
-            Patience::For(limit) if now.duration_since(self.moved) >= to_signed_duration(limit) => {
-                return Some(choose_ending_after_waits(plan.waits.clone()));
-            }
-            Patience::For(_) | Patience::UntilTimeout => {}
-        }
-        if now >= self.deadline {
-            return Some(Ending::TimedOut { waits: plan.waits.clone() });
-        }
-        let until = compute_next_observation(&plan.waits, now, settings.interval).min(self.deadline);
-        let until = schedule_early_observation(&plan.waits, self.moved, probed, now)
-            .map_or(until, |at| at.min(until));
-        hear.on_progress(&Progress::Waiting { waits: Arc::new(plan.waits.clone()), until });
-        self.pause(Duration::try_from(until.duration_since(now)).unwrap_or_default(), stop).await
     }
 }

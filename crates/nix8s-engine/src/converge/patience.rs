@@ -145,6 +145,20 @@ fn resolves_itself(cause: Cause) -> bool {
     }
 }
 
+/// How long a run keeps the Lease after its last step, for a retry or for a member that starts. A longer wait may need a person.
+const LEASE_IDLE_MAX: Duration = Duration::from_secs(120);
+
+/// Whether a run that will have taken no step for the time `idle` is still in its rollout, and keeps the Lease.
+pub(super) fn is_rollout_under_way(waits: &[Wait], idle: Duration, workload_timeout: Duration) -> bool {
+    let has = |cause| waits.iter().any(|wait| wait.cause == cause);
+    let syncs = |wait: &Wait| {
+        matches!(wait.reason, Some(Reason::IsBehindOnVolume { .. } | Reason::CopyIsSyncing { .. }))
+    };
+    let recovers = has(Cause::Workloads) || waits.iter().any(syncs);
+    let is_brief = idle < LEASE_IDLE_MAX && !has(Cause::Window) && !has(Cause::ChangedElsewhere);
+    has(Cause::Pause) || is_brief || (recovers && idle < workload_timeout + LEASE_IDLE_MAX)
+}
+
 /// Converts a duration for arithmetic with timestamps, saturating on overflow.
 pub(super) fn to_signed_duration(duration: Duration) -> SignedDuration {
     SignedDuration::try_from(duration).unwrap_or(SignedDuration::MAX)

@@ -222,7 +222,8 @@ fn patience_follows_what_could_still_happen() {
 fn an_expected_machine_is_checked_soon_and_then_less_often() {
     let at = |second: i64| Timestamp::from_second(second).unwrap();
     let after = |waits: &[Wait], probed: i64, now: i64| {
-        schedule_early_observation(waits, at(0), at(probed), at(now)).map(|next| next.as_second() - now)
+        patience::schedule_early_observation(waits, at(0), at(probed), at(now))
+            .map(|next| next.as_second() - now)
     };
     let boots = [wait(Cause::Silent, None), wait(Cause::Earlier, None)];
     assert_eq!([0, 3, 10, 60].map(|now| after(&boots, now, now)), [Some(2), Some(2), Some(5), Some(30)]);

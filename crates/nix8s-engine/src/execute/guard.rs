@@ -27,10 +27,14 @@ const ROTATION_WAIT: Duration = Duration::from_secs(300);
 /// The time limit for reading a Node, which leaves time for another attempt.
 const NODE_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Finds the reason why a step may not start now.
+/// Finds the reason why a step may not start now. Never returns if another run has taken over.
 pub async fn find_obstacle(world: &World, effect: &Effect, conditions: Conditions) -> Option<Reason> {
     let began = world.ports.clock.now();
     loop {
+        if conditions.lease {
+            world.confirm_lease().await;
+        }
+        world.halt_if_overtaken().await;
         let reason = check_machine(world, effect.machine()?, conditions).await?;
         let patience = match reason.cause() {
             _ if conditions.vote == Some(Vote::Rotation) => ROTATION_WAIT,

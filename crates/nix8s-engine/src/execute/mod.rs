@@ -121,7 +121,7 @@ pub const WINDOW_MIN: Duration = Duration::from_secs(300);
 /// Carries out a plan within limits.
 ///
 /// A step starts only after it has passed the guard. Its Started event is durable before the step touches anything; its Done or Failed event is durable
-/// before the steps that depend on it start, and before `hear` is called. If this future is dropped, or `stop` reaches
+/// before the steps that depend on it start, and before `hear` is called. If this future is dropped, another run takes over, or `stop` reaches
 /// [`Level::Now`], the running steps have no end in the log, and the next observation determines their effect.
 ///
 /// # Errors
@@ -134,6 +134,7 @@ pub async fn execute(
     stop: &mut Stop,
     hear: &mut dyn Observer,
 ) -> io::Result<ExecutionResult> {
+    let world = &world.for_steps();
     let mut carried = ExecutionResult::default();
     let mut schedule = Schedule::new(&plan.steps, world.cluster.concurrency());
     let mut running = FuturesUnordered::new();
@@ -142,7 +143,7 @@ pub async fn execute(
     let (says, mut blocked_steps) = blocked::channel();
     let closes = world.ports.clock.now() + limits.window;
     let mut watched = RunningSteps::default();
-    loop {
+    while world.find_successor().is_none() {
         let mut level = stop.level();
         if world.ports.clock.now() >= closes {
             schedule.defer_unstarted();
@@ -185,6 +186,7 @@ pub async fn execute(
         tokio::select! {
             biased;
             () = stop.wait_for_level(next_level) => level = stop.level(),
+            () = world.wait_for_successor() => {}
             Some(end) = running.next() => ended.push(end),
             Some(verdict) = at_guard.next() => verdicts.push(verdict),
             Some(blocked::BlockedStep { index, why }) = blocked_steps.recv() => {
@@ -207,6 +209,7 @@ pub async fn execute(
         record_step_ends(world, journal, &mut schedule, ended, hear, &mut carried)?;
     }
     let why = match stop.level() {
+        _ if world.find_successor().is_some() => "another run has taken over",
         Level::Go if world.ports.clock.now() >= limits.deadline => "this run has reached its time limit",
         Level::Go => "an earlier step is not in this plan",
         Level::AfterRunning | Level::Now => "nix8s was asked to stop",
@@ -226,6 +229,10 @@ async fn run_step(world: &World, index: usize, step: Arc<Step>, says: blocked::S
     let began = world.ports.clock.now();
     let mut hold = ObstacleReporter::new(index, says);
     let result = run_effect(world, &step.effect, &mut hold).await;
+    // A step that was suspended fails with a timeout, which says nothing about its machine.
+    if result.is_err() {
+        world.halt_if_overtaken().await;
+    }
     FinishedStep { index, step, began, result }
 }
 

@@ -3,6 +3,7 @@
 use async_trait::async_trait;
 use nix8s_core::model::MachineName;
 use nix8s_core::state::effect::MetadataPatch;
+use nix8s_core::state::lease::Lease;
 use nix8s_core::state::observed::ObservedApi;
 use nix8s_core::state::observed::ObservedNode;
 use nix8s_core::state::observed::ObservedWorkloads;
@@ -74,38 +75,18 @@ pub trait Kube: Send + Sync {
     /// and waits until it is removed.
     async fn remove_etcd_member(&self, node: &MachineName) -> Result<(), KubeError>;
 
-    /// Acquires or renews the Lease that permits changing this cluster. `me` is `HOST/ID`; a holder with the same id is a run that
-    /// has ended. `outlived` is a version of the Lease whose holder has not renewed it in time.
-    async fn acquire_lease(&self, _me: &str, _outlived: Option<&str>) -> Result<LeaseOutcome, KubeError> {
-        Ok(LeaseOutcome::NotNeeded)
+    /// Reads the Lease that permits changing this cluster. A missing Lease has its default value.
+    async fn read_lease(&self) -> Result<Lease, KubeError> {
+        Ok(Lease::default())
     }
 
-    /// Releases the Lease, if `me` holds it.
-    async fn release_lease(&self, _me: &str) -> Result<(), KubeError> {
-        Ok(())
+    /// Writes the Lease if it still has the version of `lease`, and returns whether it had.
+    async fn write_lease(&self, _lease: &Lease) -> Result<bool, KubeError> {
+        Ok(true)
     }
 
     /// The port for objects of any kind.
     fn objects(&self) -> &dyn Objects;
-}
-
-/// The result of an attempt to acquire the cluster's Lease.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub enum LeaseOutcome {
-    /// There is no Lease: no other run can know this cluster.
-    NotNeeded,
-    /// This run holds the Lease.
-    ByThisRun {
-        /// Whether another run held the Lease last, and may have changed the cluster since it was observed.
-        after_another: bool,
-    },
-    /// Another run holds the Lease.
-    Others {
-        /// The host of that run.
-        host: String,
-        /// The version of the Lease, which changes with each renewal.
-        version: String,
-    },
 }
 
 /// A pod that a drain has to evict.

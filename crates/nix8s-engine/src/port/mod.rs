@@ -16,7 +16,6 @@ pub use exec::Exec;
 pub use exec::ExecError;
 pub use kube::EvictionOutcome;
 pub use kube::Kube;
-pub use kube::LeaseOutcome;
 pub use kube::Pod;
 pub use kube_error::KubeError;
 pub use objects::ApplyOptions;

@@ -93,6 +93,14 @@ pub enum ProcedureError {
         /// The step's error.
         cause: String,
     },
+    /// A run on another computer has taken over, and may have finished the procedure.
+    #[error(
+        "nix8s on {host} has taken over while this run was suspended or cut off, so this run has stopped"
+    )]
+    Overtaken {
+        /// The host of that run.
+        host: String,
+    },
     /// The run was asked to stop. The same request continues the procedure.
     #[error("the procedure was interrupted")]
     Interrupted,

@@ -54,6 +54,7 @@ pub async fn carry_out_procedure(
     stop: &mut Stop,
     observer: &mut dyn Observer,
 ) -> Result<ProcedurePlan, ProcedureError> {
+    let world = &world.with_new_tenure();
     let lease = match &approved.procedure.record {
         Some(_) => Some(unless_stopped(stop, ExclusiveLease::acquire(world.clone(), observer)).await??),
         None => None,
@@ -213,6 +214,9 @@ impl Run<'_> {
         };
         let outcome =
             execute(self.world, &mut self.journal, checked, limits, self.stop, &mut observer).await?;
+        if let Some(host) = self.world.find_successor() {
+            return Err(ProcedureError::Overtaken { host });
+        }
         if outcome.done == plan.steps.len() {
             Ok(())
         } else {

@@ -116,6 +116,8 @@ pub(super) fn test_archive(world: &mut World, name: &MachineName) -> Output {
 }
 
 pub(super) fn restore_archive(world: &mut World, name: &MachineName) -> Output {
+    // The Lease is in etcd, so an earlier run holds it afterwards.
+    world.common_mut().lease.iter_mut().for_each(|lease| lease.run.clear());
     world.check_replacement(name);
     let backup = match unpack_archive(world, name) {
         Ok(backup) => backup,

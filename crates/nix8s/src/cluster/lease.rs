@@ -17,7 +17,7 @@ pub struct ExclusiveAccess {
 
 impl OpenCluster<'_> {
     /// Waits until no nix8s on another computer is changing the cluster, and takes the Lease so that no other change begins. Without
-    /// an API server, there is no Lease to wait for. A run takes the Lease by itself, for each round.
+    /// an API server, there is no Lease to wait for. A run takes the Lease by itself.
     pub fn acquire_lease(&self) -> Result<ExclusiveAccess, CliError> {
         let runtime = Builder::new_multi_thread().worker_threads(1).enable_all().build();
         let runtime = runtime.map_err(|error| {

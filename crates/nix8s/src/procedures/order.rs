@@ -206,6 +206,8 @@ impl<'o> Order<'o> {
             ProcedureError::Bug(_) => CliError::new(ErrorKind::Rule, message)
                 .hint("Nothing was changed. This is a bug in nix8s: please report it."),
             ProcedureError::State(error) => state_dir::explain_io_error(state, error).hint(resume),
+            ProcedureError::Overtaken { .. } => CliError::new(ErrorKind::NotConverged, message)
+                .hint("`nix8s status` shows whether the procedure is still unfinished."),
             ProcedureError::Interrupted => {
                 CliError::new(ErrorKind::Interrupted, message).hint(format!("To finish, run {command}."))
             }

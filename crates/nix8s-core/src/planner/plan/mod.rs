@@ -95,6 +95,23 @@ pub struct Step {
 }
 
 impl Step {
+    /// Whether the step is a backup or a repair that is right whichever configuration the cluster has.
+    pub fn suits_any_configuration(&self) -> bool {
+        self.after.is_empty()
+            && matches!(
+                self.effect,
+                Effect::BackUp { .. }
+                    | Effect::CheckBackup
+                    | Effect::FetchKubeconfig { .. }
+                    | Effect::Restart { .. }
+                    | Effect::Defragment { .. }
+                    | Effect::Unlock { .. }
+                    | Effect::PowerCycle { .. }
+                    | Effect::CheckPower { .. }
+                    | Effect::ReturnToService { .. }
+            )
+    }
+
     /// Whether the step only keeps records for nix8s itself. Such a step is shown with `-v`, or if it fails.
     pub fn is_internal(&self) -> bool {
         matches!(

@@ -21,6 +21,14 @@ macro_rules! add_upkeep_reasons {
     [Earlier] MemberHasRecovered { name: MachineName } "the etcd member on {name} is healthy again";
     [Quorum] OtherMemberIsUnhealthy { name: MachineName, other: String } "{name} is not restarted: the etcd member {other} is unhealthy";
 
+    // Other computers.
+    [ChangedElsewhere] WasOvertaken { host: String }
+        "nix8s on {host} has taken over while this run was suspended or cut off, so this run has stopped. The cluster may have another \
+         configuration now. Update this checkout, and then run {}" => Apply;
+    [ChangedElsewhere] OtherConfigurationWasApplied { host: String }
+        "since this run started, nix8s on {host} has begun to apply a different configuration, which this run does not undo. Update this \
+         checkout, and then reload the service or run {}" => Apply;
+
     // Workloads.
     [Workloads] AwaitsWorkload { name: MachineName, workload: String, ready: u32, needed: u32, other: MachineName }
         "{name} waits until {workload} has recovered from the work on {other} ({ready} of {needed} pods are ready). To go on without it, {}"

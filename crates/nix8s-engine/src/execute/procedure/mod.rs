@@ -56,6 +56,7 @@ async fn dispatch_action(
         Action::TestBackup => restore::test_backup(world, machine).await,
         Action::SendBackup => restore::send_backup(world, machine).await,
         Action::RestoreBackup => {
+            world.expect_lease_rewind();
             run("restoring the backup", backup::restore_cluster(machine, distribution)).await
         }
         Action::ResetEtcd => {

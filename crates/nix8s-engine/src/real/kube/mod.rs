@@ -37,6 +37,7 @@ use nix8s_core::model::Version;
 use nix8s_core::objects::FIELD_MANAGER;
 use nix8s_core::objects::ObjectKind;
 use nix8s_core::state::effect::MetadataPatch;
+use nix8s_core::state::lease::Lease;
 use nix8s_core::state::observed::ObservedApi;
 use nix8s_core::state::observed::ObservedNode;
 use nix8s_core::state::observed::ObservedWorkloads;
@@ -47,7 +48,6 @@ use tokio::sync::Semaphore;
 use crate::port::EvictionOutcome;
 use crate::port::Kube;
 use crate::port::KubeError;
-use crate::port::LeaseOutcome;
 use crate::port::Objects;
 use crate::port::Pod;
 use crate::port::Store;
@@ -246,21 +246,19 @@ impl Kube for Api {
         etcd::remove_member(&self.client().await?, node).await
     }
 
-    async fn acquire_lease(&self, me: &str, outlived: Option<&str>) -> Result<LeaseOutcome, KubeError> {
-        match claim::take_lease(&self.client().await?, me, outlived).await {
+    async fn read_lease(&self) -> Result<Lease, KubeError> {
+        match claim::read_lease(&self.client().await?).await {
             // Without a fallback, other runs would take the Lease over while one control plane restarts.
-            Err(why @ (KubeError::Unreachable | KubeError::NotReached { .. }))
-                if self.has_fallback_servers() =>
-            {
+            Err(why) if self.has_fallback_servers() => {
                 self.list_nodes_via_fallback().await.ok_or(why)?;
-                claim::take_lease(&self.client().await?, me, outlived).await
+                claim::read_lease(&self.client().await?).await
             }
             answer => answer,
         }
     }
 
-    async fn release_lease(&self, me: &str) -> Result<(), KubeError> {
-        claim::release_lease(&self.client().await?, me).await
+    async fn write_lease(&self, lease: &Lease) -> Result<bool, KubeError> {
+        claim::write_lease(&self.client().await?, lease).await
     }
 
     fn objects(&self) -> &dyn Objects {
