@@ -1,5 +1,6 @@
 //! One cluster and its ports, shared by the code that observes the cluster and the code that executes steps.
 
+mod admission;
 mod tenure;
 
 use std::collections::BTreeMap;
@@ -24,8 +25,10 @@ use nix8s_core::state::membership::Membership;
 use nix8s_core::state::observed::ObservedApi;
 use nix8s_core::state::roster::list_current_control_planes;
 use nix8s_core::tool::Command;
+use nix8s_core::tool::Host;
 use nix8s_core::tool::Output;
 use nix8s_core::tool::lima;
+use nix8s_core::tool::on_node;
 
 use crate::port::ExecError;
 use crate::port::KubeError;
@@ -66,6 +69,7 @@ pub struct World {
     membership: Arc<Mutex<Arc<Membership>>>,
     objects: Arc<Mutex<Arc<Wanted>>>,
     tenure: Arc<tenure::Tenure>,
+    expectations: Arc<admission::Expectations>,
     /// Whether commands and requests come from a step, and must therefore stop once another run has taken over.
     is_for_steps: bool,
 }
@@ -94,6 +98,7 @@ impl World {
             membership,
             objects,
             tenure: Arc::default(),
+            expectations: Arc::default(),
             is_for_steps: false,
         })
     }
@@ -159,8 +164,22 @@ impl World {
     /// # Errors
     /// When it is unknown whether or how the command ran; [`ExecError::TimedOut`] when it did not end in time.
     pub async fn exec(&self, command: &Command) -> Result<Output, ExecError> {
+        // Boxed, because nearly every future of a run contains this future.
+        Box::pin(self.check_and_run(command)).await
+    }
+
+    async fn check_and_run(&self, command: &Command) -> Result<Output, ExecError> {
         self.halt_if_overtaken().await;
-        self.run_command(command).await
+        // An upload runs no program, so the admission is a command of its own.
+        if let Host::Machine { name, .. } = &command.on
+            && let Some(machine) = self.machine(name).filter(|_| command.upload.is_some())
+        {
+            let output = self.run_if_admitted(&on_node::request_admission(machine)).await?;
+            if output.status != 0 {
+                return Ok(output);
+            }
+        }
+        self.run_if_admitted(command).await
     }
 
     async fn run_command(&self, command: &Command) -> Result<Output, ExecError> {

@@ -6,6 +6,7 @@
 
 mod activation;
 mod address;
+mod admission;
 pub mod archive;
 mod authority;
 mod backup;
@@ -89,6 +90,7 @@ pub fn run(args: &OnNodeArgs) -> Result<(), NodeError> {
         }
         Request::Write { path } => files::write_managed_file(&machine, path, read_stdin()?.as_bytes()),
         Request::Read { path } => files::print_file(&machine, path),
+        Request::Admit { admission } => admission::admit_command(&machine, admission),
         Request::Adopt => {
             files::write_identity_mark(&machine, &parse_stdin::<IdentityMark>("an identity mark")?)
         }

@@ -107,6 +107,7 @@ pub fn install_by_hand(world: &mut World, name: &MachineName) {
     }
     host.store.insert(path.clone(), now);
     host.installed = Some(Installed {
+        fence: None,
         secret_files: SecretFiles::default(),
         running: path.clone(),
         default: path,

@@ -27,6 +27,7 @@ use nix8s_engine::converge::Settings;
 use nix8s_engine::converge::converge;
 use nix8s_engine::converge::keep_converged;
 use nix8s_engine::ending::Ending;
+use nix8s_engine::observe::survey::survey_control_planes;
 use nix8s_engine::port::Store;
 use nix8s_engine::progress::Progress;
 use nix8s_engine::state::memory::Memory;
@@ -279,4 +280,52 @@ async fn an_idle_service_lets_a_colleague_in_and_does_not_undo_the_change() {
         assert_eq!(list_reasons(&run_until_rest().await), [ReasonKind::OtherConfigurationWasApplied]);
     }
     assert_eq!((server.count_started_steps(), server.read_lease().is_held), (before, false));
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_machines_stop_an_overtaken_run_if_the_api_cannot() {
+    let meanwhile = async |laptop: &Computer| {
+        laptop.sim.with_world(|w| w.common.api_failing = i64::MAX);
+        let repair = laptop.clone_with_kernel("two").apply(|_| {}).await;
+        assert!(repair.done > 0, "{repair:?}");
+    };
+    assert_woken_run_stops(EffectKind::Drain, meanwhile).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_machine_that_returns_with_a_higher_fence_locks_nobody_out() {
+    let mut computer = Computer::install(Distribution::K3s).await;
+    let (sim, away) = (computer.sim.clone(), "sim-w2".parse().unwrap());
+    sim.with_world(|w| {
+        w.host_mut(&away).unwrap().installed.as_mut().unwrap().fence.as_mut().unwrap().number = 1000;
+        alter::disconnect_machine(w, &away, 3_600_000, 0);
+    });
+    computer.set_kernel("two");
+    let hear = |progress: &Progress| {
+        if matches!(progress, Progress::StepDone { step, .. } if step.effect.kind() == EffectKind::Switch) {
+            sim.with_world(|w| alter::reconnect_machine(w, &away));
+        }
+    };
+    assert_eq!(computer.apply(hear).await.ending, Ending::Converged);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_machine_of_another_cluster_refuses_a_step_and_takes_no_part_in_a_procedure() {
+    let mut computer = Computer::install(Distribution::K3s).await;
+    computer.set_kernel("two");
+    let (sim, name, mut before) = (&computer.sim, "sim-cp2".parse().unwrap(), None);
+    let hear = |progress: &Progress| {
+        if matches!(progress, Progress::StepStarted { step, .. } if step.id == "switch:sim-cp2") {
+            sim.with_world(|w| {
+                let installed = w.host_mut(&name).unwrap().installed.as_mut().unwrap();
+                installed.mark.as_mut().unwrap().cluster = "prod".to_owned();
+                before = Some(installed.clone());
+            });
+        }
+    };
+    let report = computer.apply(hear).await;
+    assert!(report.ending != Ending::Converged && report.rolled_back.is_empty(), "{report:?}");
+    assert_eq!(sim.with_world(|w| w.hosts[&name].installed.clone()), before);
+    let survey = survey_control_planes(&computer.connect()).await;
+    assert!(survey.find_control_plane(&name).is_none() && survey.unavailable[&name].contains("prod/sim-cp2"));
 }

@@ -216,6 +216,9 @@ pub struct Probe {
     /// The digest of the machine's copy of the shared record.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub shared_record: Option<String>,
+    /// The number of the newest run that the machine has admitted.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub fence: Option<u64>,
     /// The digest of the membership data in /var/lib/nix8s.
     pub membership: Option<String>,
     /// The digest of the user's secret files; empty if a file was changed or a delivery is unfinished.
@@ -336,6 +339,7 @@ impl Probe {
             distribution_state: false,
             procedure: None,
             shared_record: None,
+            fence: None,
             membership: None,
             secret_files: None,
             stale_units: Vec::new(),
@@ -396,6 +400,13 @@ pub struct IdentityMark {
     /// systems that have booted.
     #[serde(default = "has_booted")]
     pub booted: bool,
+}
+
+impl IdentityMark {
+    /// Whether the mark names this machine of this cluster.
+    pub fn is_of(&self, cluster: &str, machine: &str) -> bool {
+        self.cluster == cluster && self.machine == machine
+    }
 }
 
 fn has_booted() -> bool {

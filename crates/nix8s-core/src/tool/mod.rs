@@ -93,6 +93,8 @@ pub struct Command {
     pub changes_keys: bool,
     /// The file that is copied to the machine instead of running a program. `argv` then only describes the command.
     pub upload: Option<Upload>,
+    /// What `nix8s-node` checks before the program runs on a machine.
+    pub admission: Option<Box<on_node::admission::Admission>>,
 }
 
 /// A large binary file for a machine. The file appears completely or not at all, and only root can read it.
@@ -219,6 +221,7 @@ impl Command {
             instead: None,
             changes_keys: false,
             upload: None,
+            admission: None,
         }
     }
 

@@ -236,6 +236,7 @@ impl ExclusiveLease {
             }
             world.sleep(POLL_INTERVAL).await;
         }
+        world.allow_fence();
         Ok(Self { claim, world })
     }
 

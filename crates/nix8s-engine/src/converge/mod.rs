@@ -311,6 +311,7 @@ impl<'a> Run<'a> {
         if seen.api.as_option().is_none() {
             self.claim.note_outage();
         }
+        world.expect_machines(seen.machines.iter().filter_map(|(name, it)| Some((name, it.probe.as_ref()?))));
         add_check_results(&self.world, &mut seen).await;
         Ok(seen)
     }
@@ -400,7 +401,7 @@ impl<'a> Run<'a> {
     ) -> io::Result<Option<Ending>> {
         let (world, now) = (&self.world.clone(), plan.at);
         match self.claim.acquire(world, seen.api.as_option().is_some(), hear).await? {
-            LeaseState::Kept => {}
+            LeaseState::Kept => world.allow_fence(),
             LeaseState::Regained => {
                 self.plan = None;
                 return Ok(None);

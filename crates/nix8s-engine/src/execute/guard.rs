@@ -32,7 +32,7 @@ pub async fn find_obstacle(world: &World, effect: &Effect, conditions: Condition
     let began = world.ports.clock.now();
     loop {
         if conditions.lease {
-            world.confirm_lease().await;
+            world.confirm_tenure().await;
         }
         world.halt_if_overtaken().await;
         let reason = check_machine(world, effect.machine()?, conditions).await?;

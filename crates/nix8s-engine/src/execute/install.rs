@@ -95,6 +95,12 @@ pub async fn install_machine(world: &World, name: &MachineName, install: Install
         with_hint(failure, "write the passphrase on one line, then `nix8s node retry`")
     })?;
     let recovery_key = machine.unlock_method().and_then(|_| keys.remove(RECOVERY_KEY));
+    // The build may have taken an hour since the guard.
+    world.confirm_tenure().await;
+    world
+        .expect_new_identity(name)
+        .await
+        .map_err(|error| from_exec_error("verifying the machine's identity", &error))?;
     let host_key = confirm_identity(world, machine, &install).await?;
     let secrets = read_secret_files(world, name, PublicKey::try_from(host_key.clone()).ok()).await?;
     let machine = if install.kexec && world.cluster.anywhere.has_phase(InstallPhase::Kexec) {
@@ -339,6 +345,7 @@ pub async fn adopt_machine(
         any_mark: false,
     };
     let doing = "verifying the machine's identity";
+    world.expect_new_identity(name).await.map_err(|error| from_exec_error(doing, &error))?;
     match world.exec(&on_node::confirm_identity(machine, &expected)).await {
         Ok(output) if output.status == 0 => {}
         Ok(output) if output.status == on_node::NOT_CONFIRMED => {

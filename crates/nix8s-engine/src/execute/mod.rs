@@ -231,7 +231,7 @@ async fn run_step(world: &World, index: usize, step: Arc<Step>, says: blocked::S
     let result = run_effect(world, &step.effect, &mut hold).await;
     // A step that was suspended fails with a timeout, which says nothing about its machine.
     if result.is_err() {
-        world.halt_if_overtaken().await;
+        world.confirm_begun_tenure().await;
     }
     FinishedStep { index, step, began, result }
 }

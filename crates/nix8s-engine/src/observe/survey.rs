@@ -51,9 +51,17 @@ pub(crate) async fn require_answer(
         .map_err(|cause| Refusal::QuestionFailed { machine: machine.name.clone(), cause })
 }
 
+/// Probes a machine. The answer of another machine at the same address is an error.
 pub(crate) async fn probe_machine(world: &World, machine: &Machine) -> Result<Probe, String> {
-    on_node::parse_probe(&read_stdout(world, &on_node::probe(machine)).await?)
-        .map_err(|error| error.to_string())
+    let probe = on_node::parse_probe(&read_stdout(world, &on_node::probe(machine)).await?)
+        .map_err(|error| error.to_string())?;
+    match probe.mark.as_ref().filter(|_| probe.os.nixos_release().is_some()) {
+        Some(mark) if !mark.is_of(world.cluster.name.as_str(), machine.name.as_str()) => Err(format!(
+            "the machine at its address is installed as {}/{}: correct the address",
+            mark.cluster, mark.machine
+        )),
+        Some(_) | None => Ok(probe),
+    }
 }
 
 /// Probes the configured machines that `is_asked` selects.

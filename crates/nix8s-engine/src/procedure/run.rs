@@ -193,6 +193,8 @@ impl Run<'_> {
         }
         let checked = procedure_plan::accept_procedure(&self.world.cluster, survey, plan)
             .map_err(ProcedureError::Bug)?;
+        let present = survey.control_planes.iter().chain(&survey.workers);
+        self.world.expect_machines(present.map(|present| (present.name(), &present.probe)));
         self.cycle += 1;
         self.observer.on_progress(&Progress::CycleBegan { cycle: self.cycle, plan: Arc::new(plan.clone()) });
         let mut first_failure = None;

@@ -145,7 +145,7 @@ impl Machines {
             let lacks = outcome
                 .as_ref()
                 .ok()
-                .filter(|_| command.runs_nix8s())
+                .filter(|_| command.runs_nix8s() || command.admission.is_some())
                 .and_then(remote::parse_missing_architecture);
             let (Some(architecture), false) = (lacks, is_put) else { return Some(outcome) };
             is_put = true;

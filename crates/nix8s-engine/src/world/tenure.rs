@@ -47,7 +47,7 @@ struct State {
 impl World {
     /// Returns the world of a run that holds nothing yet.
     pub(crate) fn with_new_tenure(&self) -> Self {
-        Self { tenure: Arc::default(), ..self.clone() }
+        Self { tenure: Arc::default(), expectations: Arc::default(), ..self.clone() }
     }
 
     /// Returns the world that the steps of this run use.
@@ -71,9 +71,10 @@ impl World {
         self.edit_lease(|lease| lease.is_held = false);
         self.renew_lease(timeout).await;
         self.lock_tenure().lease = None;
+        self.lower_fence();
     }
 
-    /// Notes that etcd is about to return to an earlier Lease, whose holder has not taken over from this run.
+    /// Notes that etcd is about to return to an earlier Lease, whose holder has not taken over from this run. Only the fence guards the run from then on.
     pub(crate) fn expect_lease_rewind(&self) {
         self.lock_tenure().expects_rewind = true;
     }
@@ -81,6 +82,10 @@ impl World {
     /// The host of the run that is known to have taken over.
     pub(crate) fn find_successor(&self) -> Option<String> {
         self.tenure.successor.borrow().clone()
+    }
+
+    pub(super) fn note_successor(&self, host: String) {
+        self.tenure.successor.send_replace(Some(host));
     }
 
     /// Resolves when another run is known to have taken over. Cancel-safe.
@@ -141,7 +146,7 @@ impl World {
                 let mut state = self.lock_tenure();
                 state.lease = None;
                 if !state.expects_rewind {
-                    self.tenure.successor.send_replace(Some(stored.host));
+                    self.note_successor(stored.host);
                 }
                 return Ok(());
             }
@@ -161,7 +166,7 @@ impl World {
     }
 
     /// Compares two readings of this computer's wall clock, which unlike its timers goes on during a suspension.
-    fn is_recent(&self, at: Timestamp) -> bool {
+    pub(super) fn is_recent(&self, at: Timestamp) -> bool {
         self.ports.clock.now().duration_since(at).abs() < LEASE_DURATION / 2
     }
 

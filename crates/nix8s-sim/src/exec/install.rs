@@ -242,6 +242,7 @@ fn install_system(world: &mut World, name: &MachineName, kind: &BuiltSystem, mar
     let Some(host) = world.host_mut(name) else { return };
     host.store.insert(path.clone(), now);
     host.installed = Some(Installed {
+        fence: None,
         secret_files: SecretFiles::default(),
         running: path.clone(),
         default: path,

@@ -1,5 +1,6 @@
 //! Interprets exactly the commands that `nix8s_core::tool` builds. Any other command is an error that stops the test.
 
+mod admission;
 mod authority;
 mod install;
 pub mod k0s;
@@ -72,6 +73,9 @@ impl Exec for SimExec {
                 Host::Machine { ssh, .. } => vitals::report_vitals(w, ssh.host.as_deref()),
                 Host::Here => Err(ExecError::NoAddress),
             });
+        }
+        if let Some(result) = self.shared.with_world(|w| admission::answer_admission(w, command)) {
+            return result;
         }
         let stream = name_fault_stream(command);
         let text = stream.clone();

@@ -225,6 +225,7 @@ fn build_probe(world: &World, host: &Host) -> Probe {
         shared_record: (host.installed.as_ref().filter(|_| nixos)).and_then(|installed| {
             Some(nix8s_core::value::digest::short_sha256(installed.shared_record.as_ref()?.as_bytes()))
         }),
+        fence: host.installed.as_ref().filter(|_| nixos).and_then(|it| Some(it.fence.as_ref()?.number)),
         membership: if nixos { host.membership.clone() } else { None },
         secret_files: host.installed.as_ref().and_then(|installed| installed.secret_files.digest.clone()),
         stale_units: host.installed.iter().flat_map(|it| it.secret_files.stale_units.clone()).collect(),

@@ -95,7 +95,9 @@ impl SimExec {
             Request::Discover | Request::Activated { .. } | Request::RollBack { .. } | Request::Resume
             | Request::KubeadmAuthorities { verb: KubeadmAuthorities::Take | KubeadmAuthorities::Complete }
             // A simulated backup is made without its machine and has no keys, and this computer sends the wake-up packet.
-            | Request::BackUp | Request::EncryptionKeys { .. } | Request::Wake { .. } => Ok(reject_unknown_command(command)),
+            | Request::BackUp | Request::EncryptionKeys { .. } // A simulated machine takes the admission from its command.
+            | Request::Admit { .. }
+            | Request::Wake { .. } => Ok(reject_unknown_command(command)),
         }
     }
 }

@@ -263,6 +263,7 @@ impl WorldBuilder<'_> {
             disk.content = Content::Managed(installation.to_owned());
         }
         host.installed = Some(Installed {
+            fence: None,
             secret_files: SecretFiles::default(),
             running: path.clone(),
             default: path.clone(),

@@ -12,6 +12,7 @@ use nix8s_core::model::hardware::DiskDetails;
 use nix8s_core::secret::procedure::ProcedureRecord;
 use nix8s_core::state::observed::IdentityMark;
 use nix8s_core::state::observed::SecretsKey;
+use nix8s_core::tool::on_node::admission::Fence;
 use serde::Deserialize;
 use serde::Serialize;
 
@@ -155,6 +156,9 @@ pub struct Installed {
     pub once: Option<StorePath>,
     /// The installation's identity mark.
     pub mark: Option<IdentityMark>,
+    /// The newest run that the machine has admitted.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub fence: Option<Fence>,
     /// The machine's record of the latest procedure.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub procedure: Option<Box<ProcedureRecord>>,

@@ -133,6 +133,7 @@ fn probe(random: &mut Random, machine: &Machine, system: &System) -> Probe {
         details: Default::default(),
     };
     Probe {
+        fence: Default::default(),
         secret_files: None,
         stale_units: Vec::new(),
         os,

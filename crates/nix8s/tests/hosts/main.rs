@@ -2,6 +2,7 @@
 
 #![expect(clippy::unwrap_used, reason = "a test says by a panic that it failed")]
 
+mod admission;
 mod cards;
 mod doctor;
 mod evaluation;

@@ -61,7 +61,7 @@ fn apply(lab: &Lab, more: &[&str]) -> String {
 }
 
 /// Installs the hosts, and turns on the firewalls of all hosts but the last two.
-fn install(names: &[&str]) -> Option<Lab> {
+pub fn install(names: &[&str]) -> Option<Lab> {
     let lab = Lab::start_or_skip(names)?;
     configure(&lab, "26.05", 0);
     assert_eq!(nix8s(&lab, &["init", "other"]).code, 0);

@@ -103,7 +103,7 @@ pub const RULES: &[RuleRow] = rows! {
     8 Order "order of updates" [Plan];
     9 LeaveBeforeDelete "etcd is left before the node goes" [Plan];
     10 Budgets "evictions respect budgets" [Executor];
-    11 OnePlanner "one planner" [Executor];
+    11 OnePlanner "one planner" [Executor, Machine];
     12 SafeSwitch "unconfirmed switches roll back" [Machine];
     13 NoStoredTokens "no stored tokens" [Executor];
     14 CordonOwner "your cordons stay" [Plan, Executor];

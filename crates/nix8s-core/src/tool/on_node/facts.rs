@@ -90,6 +90,7 @@ pub fn parse_script_output(text: &str) -> Result<Probe, UnexpectedOutput> {
         procedure: (facts.section_text("procedure").map(|text| serde_json::from_str(&text)).transpose())
             .map_err(|error| build_probe_error(format!("{RECORD_FILE}: {error}")))?,
         membership: facts.lines("membership").next().and_then(|line| line.get(..16)).map(str::to_owned),
+        fence: facts.lines("fence").find_map(super::admission::Fence::parse).map(|fence| fence.number),
         shared_record: facts.lines("shared").next().and_then(|line| line.get(..16)).map(str::to_owned),
         secret_files: facts.has_section("secret-files").then(|| facts.lines("secret-files").collect()),
         stale_units: facts.lines("stale-units").map(str::to_owned).collect(),

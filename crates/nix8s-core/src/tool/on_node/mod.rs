@@ -1,5 +1,6 @@
 //! `nix8s on-node …`: the commands that nix8s runs on machines.
 
+pub mod admission;
 mod confirm;
 pub mod contents;
 pub mod discover;
@@ -231,6 +232,14 @@ pub fn power_off(machine: &Machine) -> Command {
 /// Makes the machine give up the virtual IP. The command prints a note, unless the machine did not have the address.
 pub fn release_address(machine: &Machine, address: std::net::IpAddr) -> Command {
     NodeRequest::ReleaseAddress { address }.to_command(machine, SHORT_TIMEOUT)
+}
+
+/// The command that does nothing after its admission.
+pub const ONLY_ADMISSION: [&str; 2] = ["true", "admission"];
+
+/// Only asks a machine to admit this run.
+pub fn request_admission(machine: &Machine) -> Command {
+    Command::on_machine(machine, ONLY_ADMISSION, SHARED_TIMEOUT)
 }
 
 /// Only logs in, to find out whether the machine is running.

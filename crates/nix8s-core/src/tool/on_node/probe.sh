@@ -199,6 +199,7 @@ if [ -r "$root/var/lib/nix8s/membership.json" ] && [ ! -e "$root/run/systemd/sys
 fi
 [ ! -r "$root/var/lib/nix8s/k3s.yaml" ] || show role "$root/var/lib/nix8s/k3s.yaml"
 [ ! -r "$root/var/lib/nix8s/procedure.json" ] || show procedure "$root/var/lib/nix8s/procedure.json"
+[ ! -r "$root/var/lib/nix8s/fence.json" ] || show fence "$root/var/lib/nix8s/fence.json"
 if [ -r "$root/var/lib/nix8s/shared.json" ]; then
   section shared
   sha256sum "$root/var/lib/nix8s/shared.json" | lines

@@ -32,6 +32,11 @@ pub enum NodeRequest {
         /// The file
         path: String,
     },
+    /// Checks that this is the expected installation, and that no newer run has taken over
+    Admit {
+        /// The expectation, as JSON
+        admission: String,
+    },
     /// Writes the identity mark, from stdin
     Adopt,
     /// Writes the files that hold this machine's secrets, from stdin

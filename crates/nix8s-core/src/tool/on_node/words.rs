@@ -36,6 +36,7 @@ impl NodeRequest {
         let words = match self {
             Self::Probe => words!["probe"],
             Self::Discover => words!["discover"],
+            Self::Admit { admission } => words!["admit", admission],
             Self::Adopt => words!["adopt"],
             Self::Deliver => words!["deliver"],
             Self::SecretFiles => words!["secret-files"],
@@ -149,7 +150,7 @@ mod tests {
         clean k3s --destroy; clean k3s --leftovers; clean --keep-data kubeadm; restore k3s cp1; go-on-alone k3s cp1; encryption-keys; \
         encryption-keys --check; kubeadm init --config a; kubeadm --of /nix/store/a upgrade node; kubeadm-authorities next --alone; \
         kubeadm-authorities take; kubeadm-authorities complete; k0s begin; k0s log-in-again; k0s-authorities --take; k3s-authorities --alone; \
-        secrets-key stage k3s; release-address 10.0.0.5; etcdctl --write-out=json member list";
+        admit {}; secrets-key stage k3s; release-address 10.0.0.5; etcdctl --write-out=json member list";
 
     #[test]
     fn every_request_keeps_its_words() {

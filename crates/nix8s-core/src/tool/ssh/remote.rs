@@ -148,6 +148,7 @@ fn render_script(command: &Command, nix8s: &str) -> String {
     if holds {
         text.push_str("umask \"$u\"\n");
     }
+    text.extend(render_admission(command, nix8s));
     text.push_str(&format!("set -- {}\n", render_arguments(command)));
     if command.runs_nix8s() {
         text.push_str(&render_program_lookup(command, nix8s));
@@ -177,13 +178,30 @@ fn render_program_lookup(command: &Command, nix8s: &str) -> String {
     let program = format_shell_line([format!("{PROGRAMS}/{nix8s}")]);
     let otherwise = match command.instead {
         Some(instead) => format!("set -- sh -c {} nix8s", format_shell_line([instead])),
-        None => format!(
-            r#"printf '{MISSING_PROGRAM_PREFIX} %s\n\n{EXIT_STATUS_PREFIX} {NOT_FOUND}\n' "$(uname -m)" >&2; exit"#
-        ),
+        None => render_missing_program(),
     };
     // A power cut can leave an empty file, which the shell would run as a script that succeeds.
     format!(
         "shift\nif [ -x {program} ] && [ -s {program} ]; then set -- {program} \"$@\"; else {otherwise}; fi\n"
+    )
+}
+
+/// Renders shell code that ends the script unless `nix8s-node` admits the command. A command with a fallback script only reads, and
+/// must also work where nix8s cannot be copied to.
+fn render_admission(command: &Command, nix8s: &str) -> Option<String> {
+    let admission = serde_json::to_string(command.admission.as_ref()?).expect("plain data");
+    let words = format_shell_line(["on-node", "admit", &admission]);
+    let program = format_shell_line([format!("{PROGRAMS}/{nix8s}")]);
+    let otherwise = if command.instead.is_some() { ":".to_owned() } else { render_missing_program() };
+    Some(format!(
+        "if [ -x {program} ] && [ -s {program} ]; then {program} {words} </dev/null || \
+         {{ printf '\\n{EXIT_STATUS_PREFIX} %s\\n' \"$?\" >&2; exit; }}; else {otherwise}; fi\n"
+    ))
+}
+
+fn render_missing_program() -> String {
+    format!(
+        r#"printf '{MISSING_PROGRAM_PREFIX} %s\n\n{EXIT_STATUS_PREFIX} {NOT_FOUND}\n' "$(uname -m)" >&2; exit"#
     )
 }
 

@@ -379,6 +379,9 @@ async fn a_kubelet_that_was_off_for_too_long_gets_a_certificate_of_a_control_pla
     let restart = || Effect::Restart { machine: name("w1"), voted: false, renew: false };
     let run_with = async |kubelet_end: &str| {
         let fakes = Fakes::new();
+        fakes
+            .exec
+            .on("cp1: nix8s on-node probe", [succeed_with(serde_json::to_string(&probe("cp1")).unwrap())]);
         let found = Probe { kubelet_end: Some(kubelet_end.parse().unwrap()), ..probe("w1") };
         fakes.exec.on("on-node probe", [succeed_with(serde_json::to_string(&found).unwrap())]);
         fakes.exec.on("kubeconfig user", [succeed_with("a certificate and its key")]);
