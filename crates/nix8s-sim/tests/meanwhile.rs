@@ -15,6 +15,9 @@ use nix8s_core::planner::plan::ReasonKind;
 use nix8s_core::planner::plan::Step;
 use nix8s_core::state::effect::Effect;
 use nix8s_core::state::effect::EffectKind;
+use nix8s_core::state::effect::FailureClass;
+use nix8s_core::state::event::Event;
+use nix8s_core::state::event::Failure;
 use nix8s_core::state::event::What;
 use nix8s_core::state::lease::Lease;
 use nix8s_core::state::observed::Cordon;
@@ -328,4 +331,34 @@ async fn a_machine_of_another_cluster_refuses_a_step_and_takes_no_part_in_a_proc
     assert_eq!(sim.with_world(|w| w.hosts[&name].installed.clone()), before);
     let survey = survey_control_planes(&computer.connect()).await;
     assert!(survey.find_control_plane(&name).is_none() && survey.unavailable[&name].contains("prod/sim-cp2"));
+}
+
+#[tokio::test(start_paused = true)]
+async fn times_from_a_clock_that_was_ahead_do_not_block_a_rollout() {
+    let mut computer = Computer::install(Distribution::K3s).await;
+    let machine = || "sim-w1".parse().unwrap();
+    let failure = Failure {
+        class: FailureClass::Transient,
+        message: "no answer".to_owned(),
+        hint: None,
+        bad_system: None,
+        needs_reboot: false,
+    };
+    for what in [
+        What::Done { effect: Effect::Uncordon { machine: machine() }, took_ms: 0, note: None },
+        What::Failed { effect: Effect::Cordon { machine: machine() }, failure },
+    ] {
+        let last = computer.store.read_events().unwrap().pop().unwrap();
+        computer
+            .store
+            .append(&[Event {
+                seq: last.seq + 1,
+                at: last.at + Duration::from_hours(400 * 24),
+                what,
+                ..last
+            }])
+            .unwrap();
+    }
+    computer.set_kernel("two");
+    assert_eq!(computer.apply(|_| {}).await.ending, Ending::Converged);
 }

@@ -4,6 +4,7 @@ pub mod build_location;
 pub mod earlier_run;
 pub mod effect;
 pub mod event;
+mod future_times;
 pub mod history;
 pub mod hold;
 pub mod lease;

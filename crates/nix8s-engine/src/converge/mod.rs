@@ -186,6 +186,8 @@ struct Run<'a> {
     approved: Vec<Effect>,
     patience: Duration,
     deadline: Timestamp,
+    /// The earliest time that the clock has shown during this run.
+    earliest: Timestamp,
     /// When something last changed.
     moved: Timestamp,
     /// When this run last finished a step, unless it has rested since.
@@ -221,6 +223,7 @@ impl<'a> Run<'a> {
             approved: Vec::new(),
             patience: settings.patience,
             deadline: now + world.cluster.reconciler.timeout,
+            earliest: now,
             moved: now,
             worked: None,
             waited: Vec::new(),
@@ -312,6 +315,9 @@ impl<'a> Run<'a> {
             self.claim.note_outage();
         }
         world.expect_machines(seen.machines.iter().filter_map(|(name, it)| Some((name, it.probe.as_ref()?))));
+        let now = world.ports.clock.now();
+        self.earliest = self.earliest.min(now);
+        seen.restart_future_waits(now, self.earliest);
         add_check_results(&self.world, &mut seen).await;
         Ok(seen)
     }
