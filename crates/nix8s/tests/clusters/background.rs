@@ -3,6 +3,7 @@
 use std::fs::File;
 use std::path::PathBuf;
 use std::process::Child;
+use std::process::Command;
 use std::process::Stdio;
 use std::time::Duration;
 use std::time::Instant;
@@ -10,6 +11,7 @@ use std::time::Instant;
 use nix8s_lab::Lab;
 
 use crate::killed::PASS_TIME;
+use crate::place::choose_binary;
 use crate::real::command;
 
 /// How long a line may take to appear. Hosts share few processors.
@@ -29,10 +31,24 @@ impl<'lab> Apply<'lab> {
 
     /// Runs another command of nix8s in the same way.
     pub fn begin_command(lab: &'lab Lab, args: &[&str]) -> Self {
-        let log = lab.home().join("apply.log");
+        Self::spawn(lab, command(lab, args), lab.home().join("apply.log"))
+    }
+
+    /// Applies the project in `~/COMPUTER/flake`, with a state directory of its own, and prints JSON.
+    pub fn begin_on(lab: &'lab Lab, computer: &str) -> Self {
+        let (home, mut apply) = (lab.home().join(computer), Command::new(choose_binary(lab)));
+        apply
+            .args(["apply", "--yes", "-o", "json", "--state-dir"])
+            .arg(home.join("state"))
+            // Two computers share no SSH connections.
+            .env("XDG_RUNTIME_DIR", &home)
+            .current_dir(home.join("flake"));
+        Self::spawn(lab, lab.operator(&apply), home.join("apply.log"))
+    }
+
+    fn spawn(lab: &'lab Lab, mut apply: Command, log: PathBuf) -> Self {
         let out = File::create(&log).unwrap();
         let errors = out.try_clone().unwrap();
-        let mut apply = command(lab, args);
         let running = apply.stdin(Stdio::null()).stdout(out).stderr(errors).spawn().unwrap();
         Self { lab, running, log }
     }
@@ -67,15 +83,36 @@ impl<'lab> Apply<'lab> {
 
     #[track_caller]
     pub fn exits_with(mut self, code: i32) -> String {
-        let status = self.running.wait().unwrap();
-        assert_eq!(status.code(), Some(code), "{}", self.output());
+        assert_eq!(self.wait_for_exit(), Some(code), "{}", self.output());
         self.output()
+    }
+
+    pub fn wait_for_exit(&mut self) -> Option<i32> {
+        self.running.wait().unwrap().code()
+    }
+
+    /// Stops nix8s, as a closed laptop does. Its parent, nsenter, then stops itself.
+    pub fn suspend(&self) {
+        self.run_with_id("kill -STOP $(pgrep -P $0)");
+    }
+
+    pub fn resume(&self) {
+        self.run_with_id("kill -CONT $(pgrep -P $0) $0");
+    }
+
+    fn run_with_id(&self, script: &str) {
+        assert!(
+            Command::new("sh")
+                .args(["-c", script, &self.running.id().to_string()])
+                .status()
+                .unwrap()
+                .success()
+        );
     }
 
     /// Also kills the programs that nix8s has started, before nix8s can notice their end.
     pub fn gets_killed_with_children(self) {
-        let script = format!("kill -STOP {0}; pkill -KILL -P {0}", self.running.id());
-        assert!(std::process::Command::new("sh").args(["-c", &script]).status().unwrap().success());
+        self.run_with_id("kill -STOP $0; pkill -KILL -P $0");
         self.gets_killed();
     }
 

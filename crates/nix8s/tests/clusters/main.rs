@@ -49,6 +49,7 @@ mod saved_plan;
 mod site;
 mod small;
 mod speed;
+mod stale;
 mod team;
 mod unseen;
 mod upkeep;
