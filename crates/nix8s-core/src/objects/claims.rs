@@ -11,6 +11,7 @@ use serde_json::Value;
 use super::FIELD_MANAGER;
 use super::ObjectId;
 use super::former::is_installer_entry;
+use super::release::runs_at;
 
 /// A claim that Kubernetes would delete because of a change to another object.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -93,6 +94,18 @@ fn predict_field<'v>(live: &'v Value, object: &'v Value, pointer: &str) -> Optio
         let field = pointer.replace('/', "/f:");
         live.pointer(pointer).filter(|_| others.any(|entry| entry["fieldsV1"].pointer(&field).is_some()))
     })
+}
+
+/// The hooks of a Helm operation such as `upgrade`. Helm deletes such an object in order to create it again, even if it is a database.
+pub fn list_recreated_hooks(hooks: &[Value], operation: &str) -> Vec<ObjectId> {
+    let runs =
+        |hook: &&Value| ["pre", "post"].iter().any(|when| runs_at(hook, &format!("{when}-{operation}")));
+    hooks
+        .iter()
+        .filter(runs)
+        .filter_map(|hook| ObjectId::from_object(hook).ok())
+        .filter(|id| !id.is_deletion_protected())
+        .collect()
 }
 
 /// Whether a claim is meant to last. It is not if it is being deleted, or if it ends with its pod, as an ephemeral volume does.

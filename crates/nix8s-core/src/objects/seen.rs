@@ -152,6 +152,20 @@ impl ApplyMethod {
         *self == Self::Direct
     }
 
+    /// The Helm operation whose hooks run.
+    pub fn name_helm_operation(&self) -> Option<&'static str> {
+        match self {
+            Self::Install { .. } => Some("install"),
+            Self::Upgrade { .. } => Some("upgrade"),
+            Self::Direct
+            | Self::Foundation
+            | Self::HandOver
+            | Self::Adopt
+            | Self::Unlock
+            | Self::DropRemovedApis => None,
+        }
+    }
+
     /// The objects that an upgrade deletes.
     pub fn list_deletions(&self) -> &[ObjectId] {
         if let Self::Upgrade { deletes, .. } = self { deletes } else { &[] }

@@ -10,6 +10,7 @@ use nix8s_core::objects::ObjectAction;
 use nix8s_core::objects::ObjectId;
 use nix8s_core::objects::ObjectKind;
 use nix8s_core::objects::ObservedObjectSet;
+use nix8s_core::objects::claims::list_recreated_hooks;
 use nix8s_core::objects::list_defined_kinds;
 
 use super::claims::survey_claims;
@@ -58,7 +59,10 @@ async fn add_claims(world: &World, set: Option<&WantedSet>, seen: &mut ObservedO
     let list_changed = |does| seen.changes.iter().filter(move |it| it.does == does).map(|it| &it.object);
     let (leftovers, objects) =
         (seen.split_leftovers().0, set.map(WantedSet::index_by_key).unwrap_or_default());
-    let deleted = Vec::from_iter(list_changed(ObjectAction::Replace).chain(&leftovers));
+    let release = set.and_then(|set| set.release.as_ref()).zip(seen.method.name_helm_operation());
+    let hooks = release.map(|(release, operation)| list_recreated_hooks(&release.hooks, operation));
+    let deleted =
+        Vec::from_iter(list_changed(ObjectAction::Replace).chain(&leftovers).chain(hooks.iter().flatten()));
     let applied = list_changed(ObjectAction::Change).chain(list_changed(ObjectAction::Keep));
     let applied = Vec::from_iter(applied.filter_map(|id| objects.get(&id.key()).copied()));
     match survey_claims(world, &deleted, &applied).await {

@@ -83,8 +83,13 @@ pub fn assess_impact(view: View<'_>) -> Impact<'_> {
     let list_unmounted =
         |name| Some((name, running.unmounted_claims.get(name)?.iter().map(String::as_str).collect()));
     impact.unmounted_claims = with(EffectKind::Switch).into_iter().filter_map(list_unmounted).collect();
-    impact.deleted_claims =
-        effects().flat_map(|effect| list_deleted_claims(&running.claims, effect)).collect();
+    for effect in effects() {
+        if let Effect::ApplyObjects { set, .. } | Effect::DeleteObjects { set, .. } = effect
+            && let Some(claims) = running.claims.get(set)
+        {
+            impact.deleted_claims.extend(list_deleted_claims(claims, effect));
+        }
+    }
     impact.workloads_error = running.workloads.error.as_deref();
     if let Some(from) = running.version.as_ref().filter(|_| has_step(view, EffectKind::Switch)) {
         impact.major_changes = list_major_changes(view.cluster.distribution, from, &view.cluster.version);

@@ -105,12 +105,11 @@ pub fn list_lost_claims<'a, 'e>(
     lost
 }
 
-/// Names the volume claims that Kubernetes deletes because of this effect.
+/// Names the claims of a set that Kubernetes deletes because of an effect on that set. Helm makes all of the set's changes in one step.
 pub fn list_deleted_claims(at_stake: &[ClaimAtStake], effect: &Effect) -> BTreeSet<String> {
     let is_caused = |it: &&ClaimAtStake| match effect {
         Effect::ApplyObjects { changes, method, .. } => {
-            changes.iter().any(|change| change.object == it.through)
-                || method.list_deletions().contains(&it.through)
+            changes.iter().any(|change| change.object == it.through) || method.name_helm_operation().is_some()
         }
         Effect::DeleteObjects { objects, .. } => objects.contains(&it.through),
         _ => false,

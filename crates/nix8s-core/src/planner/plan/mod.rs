@@ -69,8 +69,8 @@ pub struct Running {
     pub workloads: Arc<ObservedWorkloads>,
     /// The lowest Kubernetes version of the control planes.
     pub version: Option<Version>,
-    /// The volume claims that depend on objects with pending changes.
-    pub claims: Vec<ClaimAtStake>,
+    /// The volume claims that depend on objects with pending changes, by set.
+    pub claims: BTreeMap<String, Vec<ClaimAtStake>>,
     /// The volume claims whose disk each machine's next system lacks.
     pub unmounted_claims: BTreeMap<MachineName, Vec<String>>,
 }

@@ -363,8 +363,8 @@ fn run_reconcilers(cx: &PlanContext<'_>) -> Plan {
         claims: cx
             .api
             .iter()
-            .flat_map(|api| api.objects.values())
-            .flat_map(|set| set.claims.clone())
+            .flat_map(|api| &api.objects)
+            .map(|(name, set)| (name.clone(), set.claims.clone()))
             .collect(),
         unmounted_claims: unmounted
             .filter(|(_, claims)| !claims.is_empty())

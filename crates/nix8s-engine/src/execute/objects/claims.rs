@@ -85,7 +85,11 @@ async fn retain_claims(world: &World, id: &ObjectId) -> Result<(), Failure> {
         // Until then, the controller may still work with the former policy, also after a run that was killed here.
         let is_observed =
             live["status"]["observedGeneration"].as_u64() >= live["metadata"]["generation"].as_u64();
-        if live["spec"]["volumeClaimTemplates"][0].is_null() || (is_observed && !deletes) {
+        // The controller reports nothing about a StatefulSet for which it cannot even create a revision.
+        let was_never_changed = live["metadata"]["generation"] == 1;
+        if live["spec"]["volumeClaimTemplates"][0].is_null()
+            || (!deletes && (is_observed || was_never_changed))
+        {
             break;
         }
         if world.ports.clock.now() >= until {

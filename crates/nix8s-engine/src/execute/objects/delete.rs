@@ -9,6 +9,7 @@ use futures_util::stream;
 use nix8s_core::objects::Inventory;
 use nix8s_core::objects::ObjectId;
 use nix8s_core::objects::Stage;
+use nix8s_core::objects::claims::list_recreated_hooks;
 use nix8s_core::objects::find_release;
 use nix8s_core::objects::is_applied_by_nix8s;
 use nix8s_core::objects::release::ReleaseId;
@@ -88,7 +89,8 @@ async fn uninstall_release(
     let Some(last) = read_revisions(world, release).await.map_err(explain)?.last else { return Ok(()) };
 
     let helm = open_helm(world, release).await.map_err(transient)?;
-    if !last.revision.parse_hooks().unwrap_or_default().iter().any(|hook| runs_at(hook, "pre-delete")) {
+    let hooks = last.revision.parse_hooks().unwrap_or_default();
+    if !hooks.iter().any(|hook| runs_at(hook, "pre-delete")) {
         // Helm would delete an operator together with the custom resources whose finalizers the operator has to remove.
         delete_in_stages(
             world,
@@ -103,7 +105,8 @@ async fn uninstall_release(
             existing.push(id);
         }
     }
-    protect_claims(world, &existing, &[]).await?;
+    let hooks = list_recreated_hooks(&hooks, "delete");
+    protect_claims(world, &Vec::from_iter(existing.iter().copied().chain(&hooks)), &[]).await?;
     let to_object = |id: &ObjectId| json!({ "apiVersion": id.kind.api_version, "kind": id.kind.kind, "metadata": { "name": id.name, "namespace": id.namespace } });
     let existing = Vec::from_iter(existing.into_iter().map(to_object));
     // If a hook fails, the shortened revision must not pass for a complete release.

@@ -9,6 +9,7 @@ use nix8s_core::objects::Inventory;
 use nix8s_core::objects::ObjectAction;
 use nix8s_core::objects::ObjectId;
 use nix8s_core::objects::ReleaseLog;
+use nix8s_core::objects::claims::list_recreated_hooks;
 use nix8s_core::objects::digest_owned_fields;
 use nix8s_core::objects::list_controlled_keys;
 use nix8s_core::objects::read::parse_objects;
@@ -113,8 +114,13 @@ pub async fn change_release(
     let manifest = deployment.prepare_objects().await?;
     let proxy = keep_controller_writes(world, &manifest, &mut deployment.helm).await?;
     let command = deployment.build_command(&manifest).await?;
-    let deleted =
-        Vec::from_iter(deployment.list_changed(ObjectAction::Replace).chain(planned.method.list_deletions()));
+    let hooks = planned.method.name_helm_operation().map(|it| list_recreated_hooks(&release.hooks, it));
+    let deleted = Vec::from_iter(
+        deployment
+            .list_changed(ObjectAction::Replace)
+            .chain(planned.method.list_deletions())
+            .chain(hooks.iter().flatten()),
+    );
     protect_claims(world, &deleted, &Vec::from_iter(&manifest)).await?;
     deployment.delete_immutable_objects().await?;
     let result = Box::pin(deployment.run_helm(&command, hold)).await;

@@ -8,6 +8,7 @@ use nix8s_core::objects::Hook;
 use nix8s_core::objects::Inventory;
 use nix8s_core::objects::ObjectId;
 use nix8s_core::objects::ReleaseLog;
+use nix8s_core::objects::claims::list_recreated_hooks;
 use nix8s_core::objects::list_controlled_keys;
 use nix8s_core::objects::release::ReleaseId;
 use nix8s_core::state::event::Failure;
@@ -156,6 +157,17 @@ async fn roll_back(apply: &SetApplier<'_>, mut kept: Inventory) -> Result<Option
             || !ObjectId::from_object(object).is_ok_and(|id| id.is_deletion_protected())
     });
     let is_whole = manifest.len() == count;
+    let stored = manifest.clone();
+    let fitted = refit_manifest(apply, &id, &mut manifest, &upgraded).await.map_err(explain)?;
+    let added = upgraded
+        .iter()
+        .filter(|(key, _)| !manifest.contains_key(*key))
+        .filter_map(|(_, it)| ObjectId::from_object(it).ok());
+    let deleted =
+        Vec::from_iter(added.filter(|id| fallback.created.contains(id) && !id.is_deletion_protected()));
+    let hooks = list_recreated_hooks(&target.revision.parse_hooks().unwrap_or_default(), "rollback");
+    let ending = Vec::from_iter(deleted.iter().chain(&fallback.replaced).chain(&hooks));
+    protect_claims(world, &ending, &Vec::from_iter(&fitted)).await?;
     if !is_whole {
         inputs.remove(&fallback.revision);
     }
@@ -163,23 +175,17 @@ async fn roll_back(apply: &SetApplier<'_>, mut kept: Inventory) -> Result<Option
     kept.release.iter_mut().for_each(|log| log.inputs.clone_from(&inputs));
     kept.invalidate_digests(set.objects.iter().map(|wanted| &wanted.id));
     save_inventory(world, &set.name, &kept).await?;
-    let stored = manifest.clone();
-    let fitted = refit_manifest(apply, &id, &mut manifest, &upgraded).await.map_err(explain)?;
     let _proxy = keep_controller_writes(world, &fitted, &mut helm).await?;
     if !is_whole || manifest != stored {
         target.replace_manifest(manifest.values()).save(world).await.map_err(explain)?;
     }
     // Helm deletes the objects that are only in the failed manifest. Before 4.2, Helm also fails on an object that is only in the
     // target manifest.
-    let mut deleted = Vec::new();
     for (key, object) in upgraded {
-        let new = ObjectId::from_object(&object).ok().filter(|id| {
-            fallback.created.contains(id) && !id.is_deletion_protected() && !manifest.contains_key(&key)
-        });
-        if new.is_some() || manifest.contains_key(&key) {
+        if manifest.contains_key(&key) || ObjectId::from_object(&object).is_ok_and(|id| deleted.contains(&id))
+        {
             manifest.insert(key, object);
         }
-        deleted.extend(new);
     }
     failed
         .mark_failed("Not ready in time")
@@ -187,12 +193,6 @@ async fn roll_back(apply: &SetApplier<'_>, mut kept: Inventory) -> Result<Option
         .save(world)
         .await
         .map_err(explain)?;
-    protect_claims(
-        world,
-        &Vec::from_iter(deleted.iter().chain(&fallback.replaced)),
-        &Vec::from_iter(&fitted),
-    )
-    .await?;
     for id in &fallback.replaced {
         if let Some(live) = read_object(world, id).await.map_err(explain)? {
             delete_for_replacement(world, id, &live).await?;

@@ -16,7 +16,7 @@ const LOGS: &str = r#"
 ---
 apiVersion: apps/v1
 kind: StatefulSet
-metadata: { name: logs }
+metadata: { name: logs{{ if .Values.hook }}, annotations: { helm.sh/hook: "pre-install,pre-upgrade" }{{ end }} }
 spec:
   replicas: {{ .Values.pods }}
   persistentVolumeClaimRetentionPolicy: { whenDeleted: Delete, whenScaled: Delete }
@@ -37,9 +37,10 @@ pub fn keep_claims_of_a_stateful_set(lab: &Lab) {
     };
     let read =
         |fields: &str| format!("kubectl get pvc/data-logs-0 -n logs -o json | jq -ce '.metadata | {fields}'");
+    let read_owned_claim = || eventually(lab, &read("select(.ownerReferences) | [.uid, .deletionTimestamp]"));
     let install = |size: &str| {
         apply(&format!("wait: false, values: {{ pods: 1, size: {size} }}"), 0);
-        eventually(lab, &read("select(.ownerReferences) | [.uid, .deletionTimestamp]"))
+        read_owned_claim()
     };
     let read_free_claim = || {
         assert_eq!(sh(lab, "kubectl get statefulsets -n logs -o name"), "");
@@ -61,4 +62,9 @@ pub fn keep_claims_of_a_stateful_set(lab: &Lab) {
     configure_charts(lab, &[], "");
     apply_with_code(lab, 0);
     assert_eq!(read_free_claim(), claim, "after the uninstallation");
+
+    for size in ["1Gi", "2Gi"] {
+        apply(&format!("wait: false, values: {{ hook: true, pods: 1, size: {size} }}"), 0);
+        assert_eq!(read_owned_claim(), claim, "after Helm has recreated a hook");
+    }
 }

@@ -13,15 +13,17 @@ use crate::state::observed::Cordon;
 
 impl Check<'_> {
     pub(super) fn check_deleted_claims(&mut self, step: &Step) {
-        let (set, objects): (_, Vec<_>) = match &step.effect {
-            Effect::ApplyObjects { set, changes, method, .. } => {
-                (set, changes.iter().map(|change| &change.object).chain(method.list_deletions()).collect())
-            }
-            Effect::DeleteObjects { set, objects, .. } => (set, objects.iter().collect()),
+        let (set, objects, runs_helm): (_, Vec<_>, _) = match &step.effect {
+            Effect::ApplyObjects { set, changes, method, .. } => (
+                set,
+                changes.iter().map(|change| &change.object).collect(),
+                method.name_helm_operation().is_some(),
+            ),
+            Effect::DeleteObjects { set, objects, .. } => (set, objects.iter().collect(), false),
             _ => return,
         };
         for it in self.api().and_then(|api| api.objects.get(set)).into_iter().flat_map(|seen| &seen.claims) {
-            if objects.contains(&&it.through)
+            if (runs_helm || objects.contains(&&it.through))
                 && !it.is_kept
                 && !self.approval.lose_claims.contains(&it.format_name())
             {
