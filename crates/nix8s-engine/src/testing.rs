@@ -20,6 +20,7 @@ use nix8s_core::planner::plan::Purpose;
 use nix8s_core::planner::plan::Step;
 use nix8s_core::state::effect::Effect;
 use nix8s_core::state::effect::MetadataPatch;
+use nix8s_core::state::lease::Lease;
 use nix8s_core::state::observed::Cordon;
 use nix8s_core::state::observed::EtcdMember;
 use nix8s_core::state::observed::IdentityMark;
@@ -225,6 +226,8 @@ pub struct Api {
     pub volumes: Mutex<usize>,
     /// Whether the API server is unreachable.
     pub is_away: Mutex<bool>,
+    /// The answer to reading the Lease, if there is a Lease.
+    pub lease: Mutex<Option<Result<Lease, KubeError>>>,
 }
 
 impl Api {
@@ -347,6 +350,10 @@ impl Kube for Api {
 
     async fn remove_etcd_member(&self, node: &MachineName) -> Result<(), KubeError> {
         self.get_node(node).await?.map(drop).ok_or_else(|| KubeError::NotFound { what: node.to_string() })
+    }
+
+    async fn read_lease(&self) -> Result<Lease, KubeError> {
+        self.lease.lock().unwrap().clone().unwrap_or_else(|| Ok(Lease::default()))
     }
 
     fn objects(&self) -> &dyn Objects {

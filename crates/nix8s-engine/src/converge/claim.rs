@@ -104,6 +104,10 @@ impl Claim {
             }
             Err(KubeError::Unreachable | KubeError::NotReached { .. }) => Ok(self.decide_without_api(now)),
             Err(refused) => {
+                // An API server also answers with errors while the holder restarts a control plane.
+                if let held @ LeaseState::HeldBy(_) = self.decide_without_api(now) {
+                    return Ok(held);
+                }
                 if !std::mem::replace(&mut self.has_warned, true) {
                     let text = format!(
                         "could not acquire the Lease kube-system/nix8s, so runs on other computers are not locked out: {refused}"
@@ -120,16 +124,10 @@ impl Claim {
         let now = world.ports.clock.now();
         let stored = world.ports.kube.read_lease().await?;
         let is_of_other = !stored.holder.is_empty() && stored.holder != id;
-        if is_of_other && stored.is_held {
-            self.other.take_if(|other| other.version != stored.version);
-            let other = self.other.get_or_insert_with(|| OtherHolder {
-                host: stored.host.clone(),
-                version: stored.version.clone(),
-                since: now,
-            });
-            if now.duration_since(other.since) < LEASE_DURATION {
-                return Ok(LeaseState::HeldBy(stored.host));
-            }
+        self.note_holder(&stored, id, now);
+        self.other.take_if(|other| now.duration_since(other.since) >= LEASE_DURATION);
+        if self.other.is_some() {
+            return Ok(LeaseState::HeldBy(stored.host));
         }
         self.note_target(&stored.target);
         let own = Lease {
@@ -154,7 +152,11 @@ impl Claim {
             return;
         }
         match world.ports.kube.read_lease().await {
-            Ok(stored) => self.note_target(&stored.target),
+            Ok(stored) => {
+                let id = world.ports.store.read(layout::ID).ok().flatten().unwrap_or_default();
+                self.note_holder(&stored, &String::from_utf8_lossy(&id), world.ports.clock.now());
+                self.note_target(&stored.target);
+            }
             Err(_) => self.note_outage(),
         }
     }
@@ -162,6 +164,27 @@ impl Claim {
     /// Gives the holder a whole duration to renew the Lease after the API server is back.
     pub fn note_outage(&mut self) {
         self.other.iter_mut().for_each(|other| other.version.clear());
+    }
+
+    fn note_holder(&mut self, stored: &Lease, id: &str, now: Timestamp) {
+        let since = self
+            .other
+            .take()
+            .filter(|other| other.version == stored.version)
+            .map_or(now, |other| other.since);
+        let is_held_by_other = stored.is_held && !stored.holder.is_empty() && stored.holder != id;
+        self.other = is_held_by_other.then(|| OtherHolder {
+            host: stored.host.clone(),
+            version: stored.version.clone(),
+            since,
+        });
+    }
+
+    /// Accepts what an earlier release has finished, which records no digest, because the cluster matches this run's configuration.
+    pub fn accept_unknown_target(&mut self) {
+        if self.target.digest.is_empty() && self.other.is_none() {
+            self.known_target = Some(self.target.number);
+        }
     }
 
     fn note_target(&mut self, target: &Target) {
@@ -250,5 +273,34 @@ async fn keep_renewing(world: World) {
     loop {
         world.sleep(RENEW_INTERVAL).await;
         world.renew_lease(API_REQUEST_TIMEOUT).await;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use nix8s_core::model::Distribution;
+
+    use super::*;
+    use crate::progress::SilentObserver;
+    use crate::testing::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn a_holder_is_respected_while_the_api_fails_but_not_for_ever() {
+        for error in
+            [KubeError::Unreachable, KubeError::Refused { message: "apiserver not ready".to_owned() }]
+        {
+            let (fakes, mut claim) = (Fakes::new(), Claim::default());
+            let world = fakes.world(cluster(Distribution::K3s, &[]));
+            *fakes.api.lease.lock().unwrap() =
+                Some(Ok(Lease { holder: "other".to_owned(), is_held: true, ..Lease::default() }));
+            claim.read_target(&world).await;
+            *fakes.api.lease.lock().unwrap() = Some(Err(error));
+            assert!(matches!(
+                claim.acquire(&world, true, &mut SilentObserver).await,
+                Ok(LeaseState::HeldBy(_))
+            ));
+            world.sleep(API_OUTAGE_GRACE.unsigned_abs()).await;
+            assert!(matches!(claim.acquire(&world, true, &mut SilentObserver).await, Ok(LeaseState::Kept)));
+        }
     }
 }

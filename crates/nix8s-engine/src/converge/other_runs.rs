@@ -7,6 +7,7 @@ use nix8s_core::planner::plan::Reason;
 use nix8s_core::planner::plan::Step;
 use nix8s_core::planner::plan::Wait;
 use nix8s_core::state::effect::EffectKind;
+use nix8s_core::state::effect::ResolvedBy;
 use nix8s_core::state::lease::digest_configuration;
 use nix8s_core::state::observed::Observed;
 
@@ -51,6 +52,10 @@ impl Run<'_> {
             }
             return None;
         };
+        if plan.steps.is_empty() && plan.waits.iter().all(|wait| wait.cause.resolved_by() == ResolvedBy::Info)
+        {
+            self.claim.accept_unknown_target();
+        }
         if plan.steps.iter().all(Step::suits_any_configuration) {
             return None;
         }
