@@ -205,8 +205,8 @@ impl World {
         call: impl Future<Output = Result<T, KubeError>>,
     ) -> Result<T, KubeError> {
         // The API server does not know about runs, so a step needs an answer about the Lease first.
-        if self.is_for_steps && self.may_lease_have_expired() && !self.renew_lease(timeout).await {
-            return Err(KubeError::Unreachable);
+        if self.is_for_steps && self.may_lease_have_expired() {
+            self.renew_lease(timeout).await?;
         }
         self.halt_if_overtaken().await;
         Box::pin(self.send_request(timeout, call)).await

@@ -362,3 +362,22 @@ async fn times_from_a_clock_that_was_ahead_do_not_block_a_rollout() {
     computer.set_kernel("two");
     assert_eq!(computer.apply(|_| {}).await.ending, Ending::Converged);
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_run_that_is_overtaken_during_its_last_observation_does_not_succeed() {
+    let mut computer = Computer::install(Distribution::K3s).await;
+    let machine = computer.cluster.machines.values_mut().next().unwrap();
+    Arc::make_mut(&mut Arc::make_mut(machine).node).labels.insert("rack".to_owned(), "1".to_owned());
+    let done = Notify::new();
+    let run = computer.apply(|progress| {
+        if matches!(progress, Progress::StepDone { .. }) {
+            done.notify_one();
+        }
+    });
+    let colleague = async {
+        done.notified().await;
+        let taken = Lease { holder: "other".to_owned(), ..computer.read_lease() };
+        computer.sim.with_world(|w| w.common.lease = Some(taken));
+    };
+    assert_eq!(list_reasons(&tokio::join!(run, colleague).0.ending), [ReasonKind::WasOvertaken]);
+}

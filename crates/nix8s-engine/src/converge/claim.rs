@@ -272,7 +272,7 @@ impl ExclusiveLease {
 async fn keep_renewing(world: World) {
     loop {
         world.sleep(RENEW_INTERVAL).await;
-        world.renew_lease(API_REQUEST_TIMEOUT).await;
+        let _ = world.renew_lease(API_REQUEST_TIMEOUT).await;
     }
 }
 

@@ -340,6 +340,10 @@ impl<'a> Run<'a> {
             () = stop.wait_for_level(Level::AfterRunning) => return Ok(Some(Ending::Interrupted)),
             seen = Box::pin(self.observe_and_check(journal, hear)) => seen?,
         };
+        // An observation from before a suspension must not count as a success.
+        if let Some(ending) = self.end_if_overtaken(journal, stop).await? {
+            return Ok(Some(ending));
+        }
         // A service records its start only when it has work. Until then, the history may describe a run that was killed.
         seen.history.has_backed_up &= self.began.is_some();
         if self.share_events(journal, stop).await? {

@@ -69,7 +69,7 @@ impl World {
     /// Releases the Lease, unless another run has it by now.
     pub(crate) async fn end_tenure(&self, timeout: Duration) {
         self.edit_lease(|lease| lease.is_held = false);
-        self.renew_lease(timeout).await;
+        let _ = self.renew_lease(timeout).await;
         self.lock_tenure().lease = None;
         self.lower_fence();
     }
@@ -97,7 +97,7 @@ impl World {
     /// answer is left to the regular renewals.
     pub(crate) async fn confirm_lease(&self) -> bool {
         let is_down = self.lock_tenure().unanswered_at.is_some_and(|at| self.is_recent(at));
-        !is_down && self.renew_lease(CONFIRMATION_TIMEOUT).await
+        !is_down && self.renew_lease(CONFIRMATION_TIMEOUT).await == Ok(true)
     }
 
     /// Never returns in a step of a run that was overtaken. After a suspension, a step may wake up before the regular renewal does.
@@ -113,8 +113,8 @@ impl World {
         }
     }
 
-    /// Renews the Lease if this run holds it, and returns whether the API server has answered. Steps that start together share a renewal.
-    pub(crate) async fn renew_lease(&self, timeout: Duration) -> bool {
+    /// Renews the Lease if this run holds it, and returns whether it had to. Steps that start together share a renewal.
+    pub(crate) async fn renew_lease(&self, timeout: Duration) -> Result<bool, KubeError> {
         let earlier = self.lock_tenure().renewals;
         let renewal = async {
             let mut answered = self.tenure.answered.lock().await;
@@ -135,7 +135,7 @@ impl World {
         // Boxed, because every command and request contains this future.
         let result = Box::pin(self.send_request(timeout, renewal)).await;
         self.lock_tenure().unanswered_at = result.is_err().then(|| self.ports.clock.now());
-        result == Ok(true)
+        result
     }
 
     async fn rewrite_lease(&self, own: Lease) -> Result<(), KubeError> {
