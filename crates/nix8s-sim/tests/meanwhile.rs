@@ -331,6 +331,8 @@ async fn a_machine_of_another_cluster_refuses_a_step_and_takes_no_part_in_a_proc
     assert_eq!(sim.with_world(|w| w.hosts[&name].installed.clone()), before);
     let survey = survey_control_planes(&computer.connect()).await;
     assert!(survey.find_control_plane(&name).is_none() && survey.unavailable[&name].contains("prod/sim-cp2"));
+    sim.with_world(|w| w.host_mut(&name).unwrap().installed.as_mut().unwrap().mark = None);
+    assert!(survey_control_planes(&computer.connect()).await.unavailable.contains_key(&name));
 }
 
 #[tokio::test(start_paused = true)]

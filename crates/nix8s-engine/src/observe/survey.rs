@@ -29,6 +29,10 @@ use crate::world::World;
 /// How many machines are queried at the same time. Each query is an ssh process on this computer.
 const MACHINES_AT_ONCE: usize = 64;
 
+/// Why a machine without this cluster's identity mark takes no part in a procedure.
+pub(crate) const NOT_INSTALLED: &str =
+    "nix8s has not installed or adopted the machine at its address: see `nix8s plan`";
+
 /// Runs a command that only reads, and returns its output.
 ///
 /// # Errors
@@ -78,6 +82,14 @@ pub(crate) async fn survey_machines(world: &World, is_asked: impl Fn(&Machine) -
                 Ok(present) if present.probe.hides_system_of(&machine.name) => {
                     let cause = "it does not run its installed system: boot it from its disk".to_owned();
                     survey.unavailable.insert(machine.name.clone(), cause);
+                }
+                // Other machines without a mark have no cluster, and a restore explains how to install them.
+                Ok(present)
+                    if present.probe.mark.is_none()
+                        && (present.probe.os.nixos_release().is_some()
+                            || present.probe.distribution_state) =>
+                {
+                    survey.unavailable.insert(machine.name.clone(), NOT_INSTALLED.to_owned());
                 }
                 Ok(present) if machine.role == Role::ControlPlane => survey.control_planes.push(present),
                 Ok(present) => survey.workers.push(present),

@@ -19,6 +19,7 @@ use nix8s_core::secret::Secret;
 use nix8s_core::secret::backup;
 use nix8s_core::secret::delivery;
 use nix8s_core::state::history::History;
+use nix8s_core::state::observed::Os;
 use nix8s_core::state::roster::Roster;
 use nix8s_core::state::roster::Standing;
 use nix8s_core::tool::Command;
@@ -184,6 +185,15 @@ async fn survey_for_delivery(
     roster: &Roster<'_>,
 ) -> Survey {
     let mut survey = survey::survey_machines(world, |machine| !machine.skip).await;
+    for group in [&mut survey.control_planes, &mut survey.workers] {
+        let strangers = group.extract_if(.., |present| match &present.probe.mark {
+            Some(mark) => !mark.is_of(world.cluster.name.as_str(), present.name().as_str()),
+            None => present.probe.os != Os::Installer,
+        });
+        survey
+            .unavailable
+            .extend(strangers.map(|present| (present.name().clone(), survey::NOT_INSTALLED.to_owned())));
+    }
     // A skipped machine gets nothing, and would be locked out if the previous value were deleted.
     let changed = secrets.list_undelivered();
     for machine in world.cluster.machines.values().filter(|machine| machine.skip) {
