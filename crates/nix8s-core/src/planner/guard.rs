@@ -186,9 +186,9 @@ impl Conditions {
                 (node.ready && node.cordon == Cordon::None).then_some(Reason::CordonIsGone { name })
             }
             NodeState::Absent => None,
-            // The failed system may be the reason why the API server does not answer.
+            // A failed system, or a member that has just left etcd, may be the reason why the API server does not answer.
             NodeState::Unknown => {
-                (self.vote != Some(Vote::Repair)).then_some(Reason::CordonIsUnknown { name })
+                (self.needs_quorum() || !self.answers).then_some(Reason::CordonIsUnknown { name })
             }
         }
     }

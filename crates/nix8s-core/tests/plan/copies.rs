@@ -1,7 +1,10 @@
 //! Rule 18: machines with copies of replicated volumes.
 
 use nix8s_core::model::Distribution;
+use nix8s_core::model::StorePath;
+use nix8s_core::state::effect::Effect;
 use nix8s_core::state::observed::CopyState;
+use nix8s_core::state::observed::Cordon;
 use nix8s_core::state::observed::Volume;
 
 use crate::world::World;
@@ -79,4 +82,19 @@ fn an_update_is_finished_when_the_machine_has_caught_up() {
     assert!(drained(&world).is_empty(), "{}", world.planned());
     holds(&mut world, "w2", &[("w1", CopyState::UpToDate)]);
     assert_eq!(drained(&world), ["w3"]);
+}
+
+#[test]
+fn a_failed_system_with_the_last_copy_is_rolled_back_without_a_reboot() {
+    let mut world = ready(Distribution::K3s, &["cp1", "w1", "w2"]);
+    let (bad, good) = (world.probe("w1").running.clone().unwrap().path, StorePath::new("/nix/store/good"));
+    world.probe("w1").copied.insert(good.clone());
+    world.node("w1").cordon = Cordon::Managed;
+    let history = world.seen.history.machine_mut(&name("w1"));
+    (history.bad, history.good) = ([(bad, "no storage network".to_owned())].into(), Some(good.clone()));
+    for (state, live) in [(CopyState::UpToDate, false), (CopyState::Missing, true)] {
+        holds(&mut world, "w1", &[("w2", state)]);
+        let rollback = Effect::Rollback { machine: name("w1"), to: good.clone(), live };
+        assert!(world.plan().steps.iter().any(|step| step.effect == rollback), "{}", world.planned());
+    }
 }

@@ -23,8 +23,10 @@ use crate::model::Action;
 use crate::model::Reboot;
 use crate::model::Role;
 use crate::model::approval::Risk;
+use crate::planner::guard::Absence;
 use crate::planner::guard::Conditions;
 use crate::planner::guard::FreshFacts;
+use crate::planner::guard::check_last_copy;
 use crate::planner::plan::Day;
 use crate::planner::plan::PlannedEffect;
 use crate::planner::plan::Purpose;
@@ -419,7 +421,11 @@ fn plan_rollback(
             let is_empty =
                 view.node.is_seen_as(|node| !node.ready || node.is_paused()) || view.is_our_cordon();
             let runs_pods = view.current_role().is_some() && !is_empty;
-            let live = runs_pods || cx.cluster.upgrade.reboot == Reboot::Never;
+            // The failed system may be what keeps the other copies away, so waiting for them could take for ever.
+            let mut volumes = view.probe.iter().flat_map(|probe| &probe.volumes);
+            let has_last_copy =
+                volumes.any(|volume| check_last_copy(name, volume, Absence::Temporary, &|_| false).is_some());
+            let live = runs_pods || has_last_copy || cx.cluster.upgrade.reboot == Reboot::Never;
             let members = super::assessment::restarts::find_reported_members(view).or(cx.etcd);
             let facts = FreshFacts { probe: view.probe, node: view.node, members };
             if let Some(reason) = Conditions::for_rollback(live).find_obstacle(name, facts) {

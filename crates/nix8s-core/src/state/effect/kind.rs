@@ -167,7 +167,7 @@ macro_rules! kinds {
                             verb: $verb,
                             lane: Lane::$lane,
                             workloads: Workloads::$workloads,
-                        checks: Checks::$checks,
+                            checks: Checks::$checks,
                             on_stop: OnStop::$on_stop,
                             group: Group::$group,
                             phase: kinds!(@option $(phase_name::$phase)?),
