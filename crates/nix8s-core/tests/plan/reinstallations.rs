@@ -7,8 +7,10 @@ use nix8s_core::planner::plan::Reason;
 use nix8s_core::planner::plan::list_violations;
 use nix8s_core::planner::plan::rule::Rule;
 use nix8s_core::state::effect::EffectKind;
+use nix8s_core::state::event::What;
 use nix8s_core::state::observed::*;
 
+use crate::scripts::happens;
 use crate::world::*;
 
 const ALL: [&str; 4] = ["cp1", "cp2", "cp3", "w1"];
@@ -166,4 +168,15 @@ fn a_forecast_removes_a_lost_member_before_a_healthy_one() {
     );
     let leaves = steps.iter().filter(|step| step.effect.kind() == EffectKind::LeaveEtcd);
     assert_eq!(Vec::from_iter(leaves.map(|step| step.id.as_str())), ["leave-etcd:cp3", "leave-etcd:cp2"]);
+}
+
+#[test]
+fn a_request_about_a_destroyed_cluster_erases_no_member_of_the_new_cluster() {
+    let mut world = ready(K3s, &["cp1", "w1"]);
+    happens(&mut world, What::Reinstall { machine: name("w1"), scope: Some(EraseScope::All) });
+    world.approval.erase.insert(name("w1"), EraseScope::All);
+    assert!(world.planned().contains("clean:w1"), "{}", world.planned());
+    let facts = vec![serde_json::json!({ "existence": { "initialized": "2030-01-01T00:00:00Z" } })];
+    happens(&mut world, What::Imported { facts });
+    assert_eq!(world.plan().steps, []);
 }

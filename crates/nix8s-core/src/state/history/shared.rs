@@ -229,7 +229,18 @@ impl History {
         let mut changed = Vec::new();
         for fact in &facts {
             match fact {
-                Fact::Existence(existence) => existence.copy_into(self),
+                Fact::Existence(existence) => {
+                    // The approvals were given for a cluster that has been destroyed since.
+                    if self.initialized.is_some() && self.initialized != existence.initialized {
+                        for (name, machine) in &mut self.machines {
+                            if machine.reinstall.take().is_some() {
+                                self.done_before.insert(name.clone(), run.to_owned());
+                                self.installed.insert(name.clone());
+                            }
+                        }
+                    }
+                    existence.copy_into(self);
+                }
                 Fact::ClusterTriggers(triggers) => triggers.copy_into(self),
                 Fact::Objects(objects) => objects.copy_into(self),
                 Fact::Shutdown(shutdown) => shutdown.copy_into(self),
