@@ -187,7 +187,7 @@ fn classify_install_state(
     if !machine.install {
         return alone("install.enable is false");
     }
-    if before.removed || before.delete {
+    if before.removed || before.is_leaving() {
         return alone("it was removed");
     }
     if let Some(id) = before.installing {
@@ -195,7 +195,7 @@ fn classify_install_state(
     }
     // An approval is valid once (rule 2).
     let is_approved = approved.contains(name) && !history.installed.contains(name);
-    if before.reinstall.is_some() || is_approved {
+    if before.find_requested_erasure().is_some() || is_approved {
         return InstallState::Approved;
     }
     if before.provisioned.is_some() || before.joined.is_some() {

@@ -160,9 +160,9 @@ pub fn share_request<T>(
     Ok(result)
 }
 
-/// Imports the requests of other computers, if the configuration can be read and a control plane answers.
-pub fn import_requests(cx: &Cx<'_>, cluster: &ClusterName) -> Result<(), CliError> {
-    load_cluster(cx, cluster).map_or(Ok(()), |cluster| exchange_record(cx, &cluster).map(drop))
+/// Exchanges the requests with other computers. Returns whether the configuration could be read and a control plane has answered.
+pub fn exchange_requests(cx: &Cx<'_>, cluster: &ClusterName) -> Result<bool, CliError> {
+    load_cluster(cx, cluster).map_or(Ok(false), |cluster| exchange_record(cx, &cluster))
 }
 
 fn load_cluster(cx: &Cx<'_>, name: &ClusterName) -> Option<Arc<Cluster>> {

@@ -6,6 +6,8 @@ use nix8s_core::config::input::DocumentPart;
 use nix8s_core::config::input::Source;
 use nix8s_core::config::input::load;
 use nix8s_core::model::EraseScope;
+use nix8s_core::state::event::Event;
+use nix8s_core::state::event::What;
 use nix8s_core::state::history::History;
 use nix8s_core::state::history::Provisioned;
 use serde_json::json;
@@ -143,7 +145,15 @@ fn an_installed_machine_boots_its_disk_unless_another_installation_is_approved()
     assert_eq!(boots(&mut state, 1, 0), Boots::Disk);
     let asked = |history: &mut History| {
         installed(history);
-        history.machine_mut(&cp).reinstall = Some(EraseScope::System);
+        let what = What::Reinstall { machine: cp.clone(), scope: Some(EraseScope::System) };
+        history.apply(&Event {
+            v: 1,
+            seq: 1,
+            at: jiff::Timestamp::UNIX_EPOCH,
+            run: String::new(),
+            author: None,
+            what,
+        });
     };
     state.update(fleet(asked, &[]), images(&["installer"]));
     assert_eq!(boots(&mut state, 1, 0), Boots::Installer);

@@ -18,7 +18,7 @@ pub fn list_machines_to_install<'a>(cluster: &'a Cluster, facts: &'a Facts) -> V
         let history = facts.history.machines.get(&machine.name);
         let was_installed = probe.mark.is_some() || history.is_some_and(|known| known.provisioned.is_some());
         let stays = was_installed && matches!(probe.os, Os::NixOs { .. });
-        let is_due = !stays || history.is_some_and(|known| known.reinstall.is_some());
+        let is_due = !stays || history.is_some_and(|known| known.find_requested_erasure().is_some());
         let is_installable = machine.install && !machine.skip && machine.provisioner.uses_nixos_anywhere();
         (is_due && is_installable && probe.equipment.is_some()).then_some((machine, probe))
     };

@@ -196,7 +196,7 @@ impl<'a> Examination<'a> {
             && known.not_ready_since.is_some()
             && known.silent_since.is_none()
             && self.find_vitals(name).is_some();
-        let text = if known.delete {
+        let text = if known.is_leaving() {
             "The machine is being removed."
         } else if self.is_younger_than(changed, MAINTENANCE_GRACE) {
             "nix8s has begun to change the machine, so this is expected. If nix8s has stopped, `nix8s apply` continues."

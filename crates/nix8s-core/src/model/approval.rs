@@ -60,6 +60,9 @@ impl Task {
 pub struct Approval {
     /// Machines that may be erased again, and which of their disks (`--erase`).
     pub erase: BTreeMap<MachineName, EraseScope>,
+    /// The machines in `erase` that only `node reinstall` has named. Their approval ends with that request.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub erase_by_request: BTreeSet<MachineName>,
     /// Whether machines that were never provisioned may be erased, unless they have Kubernetes (`--erase all-new`).
     pub erase_all_new: bool,
     /// New machines whose disks the plan may offer to erase, as long as they show no sign of belonging to a cluster. The user must

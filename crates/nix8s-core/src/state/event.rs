@@ -19,6 +19,10 @@ use crate::state::effect::Cause;
 use crate::state::effect::Effect;
 use crate::state::effect::FailureClass;
 use crate::state::hold::Hold;
+use crate::state::request::RemovalMode;
+use crate::state::request::RequestKind;
+use crate::state::request::VoidReason;
+use crate::state::request::Work;
 
 /// The event format that this version of nix8s writes. Earlier formats can still be read.
 pub const EVENT_VERSION: u32 = 1;
@@ -34,6 +38,9 @@ pub struct Event {
     pub at: Timestamp,
     /// The id of the run that wrote it.
     pub run: String,
+    /// Who has made or cancelled a request, usually as `USER@HOST`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub author: Option<String>,
     /// What happened, with its details.
     pub what: What,
 }
@@ -235,6 +242,24 @@ pub enum What {
         /// How much of it may be erased; `None` withdraws the approval.
         scope: Option<EraseScope>,
     },
+    /// A request was cancelled. Removals, reinstallations and reboots have events of their own for that.
+    RequestCancelled {
+        /// The machine that the request was about.
+        machine: MachineName,
+        /// The kind of the request.
+        kind: RequestKind,
+    },
+    /// A run has reported that a request no longer applies.
+    RequestVoid {
+        /// The machine that the request was about.
+        machine: MachineName,
+        /// The id of the request.
+        id: String,
+        /// The kind of the request.
+        kind: RequestKind,
+        /// Why the request no longer applies.
+        reason: VoidReason,
+    },
     /// `state migrate`: what the state directory of an earlier tool recorded.
     Migrated {
         /// The path of that directory.
@@ -246,6 +271,47 @@ pub enum What {
         /// Machines that were installed.
         machines: BTreeMap<MachineName, Migrated>,
     },
+}
+
+impl What {
+    /// The event that makes a request.
+    pub fn for_request(machine: MachineName, work: Work) -> Self {
+        match work {
+            Work::Remove { mode } => Self::MarkedDelete {
+                machine,
+                lost: mode != RemovalMode::InOrder,
+                replace: mode == RemovalMode::Replaced,
+            },
+            Work::Reinstall { scope } => Self::Reinstall { machine, scope: Some(scope) },
+            Work::Rebuild { action } => Self::Rebuild { machine, action },
+            Work::Renew => Self::Renew { machine },
+            Work::Reboot { batch } => Self::Reboot { machine, batch: Some(batch) },
+        }
+    }
+
+    /// The event that cancels a machine's request of this kind.
+    pub fn for_cancellation(machine: MachineName, kind: RequestKind) -> Self {
+        match kind {
+            RequestKind::Remove => Self::Undeleted { machine },
+            RequestKind::Reinstall => Self::Reinstall { machine, scope: None },
+            RequestKind::Reboot => Self::Reboot { machine, batch: None },
+            RequestKind::Rebuild | RequestKind::Renew => Self::RequestCancelled { machine, kind },
+        }
+    }
+
+    /// Whether the event makes or cancels a request.
+    pub fn has_author(&self) -> bool {
+        matches!(
+            self,
+            Self::MarkedDelete { .. }
+                | Self::Undeleted { .. }
+                | Self::Reinstall { .. }
+                | Self::Rebuild { .. }
+                | Self::Renew { .. }
+                | Self::Reboot { .. }
+                | Self::RequestCancelled { .. }
+        )
+    }
 }
 
 /// A machine in the state directory of an earlier tool.

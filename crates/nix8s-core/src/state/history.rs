@@ -2,9 +2,11 @@
 
 mod contact;
 mod effect;
+mod flags;
 mod machine;
 mod objects;
 mod power;
+mod request;
 mod script;
 mod shared;
 
@@ -30,6 +32,12 @@ use crate::state::event::Event;
 use crate::state::event::Migrated;
 use crate::state::event::What;
 use crate::state::hold::Hold;
+use crate::state::request::RemovalMode;
+use crate::state::request::Request;
+use crate::state::request::RequestKind;
+use crate::state::request::RequestState;
+use crate::state::request::VoidReason;
+use crate::state::request::Work;
 
 pub use contact::Contact;
 pub use machine::*;
@@ -65,10 +73,15 @@ pub struct History {
     pub has_backed_up: bool,
     /// Machines whose installation this run has started: an approval to erase is valid only once.
     pub installed: BTreeSet<MachineName>,
-    /// Machines whose requested reinstallation turned out to be done already, each with the id of the run that noticed. The
-    /// approval to erase such a machine is used up.
+    /// The latest closed requests of each machine, which keep outdated copies from opening them again.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    pub done_before: BTreeMap<MachineName, String>,
+    pub closed_requests: BTreeMap<MachineName, Vec<Request>>,
+    /// The void requests that no run on this computer has reported yet.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub unreported_requests: Vec<Request>,
+    /// Whether the current run is a rollback or a restore, whose switches are not those that `node rebuild` has asked for.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_returning_to_earlier_systems: bool,
     /// The number of machines from which `nix8s destroy` has removed Kubernetes so far; `None` if no destruction is in progress.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub destroyed: Option<u32>,
@@ -121,7 +134,7 @@ impl History {
 
     /// Whether interrupting a machine counts towards the limit on affected machines (rule 17).
     pub fn counts_as_affected(&self, cluster: &Cluster, approval: &Approval, name: &MachineName) -> bool {
-        let is_member = |it: &MachineHistory| it.joined.is_some() && !it.delete && !it.removed;
+        let is_member = |it: &MachineHistory| it.joined.is_some() && !it.is_leaving() && !it.removed;
         let stays = cluster.machines.get(name).is_some_and(|machine| {
             machine.role == Role::None || self.machines.get(name).is_some_and(is_member)
         });
@@ -167,8 +180,8 @@ impl History {
                     self.runs += 1;
                 }
                 self.undertakings += u32::from(!self.is_under_way);
-                self.done_before.retain(|_, run| *run == event.run);
-                self.installed = self.done_before.keys().cloned().collect();
+                self.installed.clear();
+                self.is_returning_to_earlier_systems = matches!(command.as_str(), "rollback" | "restore");
                 self.is_under_way = true;
                 self.has_backed_up = false;
                 if command == "start" {
@@ -178,6 +191,9 @@ impl History {
             }
             What::RunEnded { outcome } => {
                 self.is_under_way = outcome != "converged";
+                self.is_returning_to_earlier_systems = false;
+                // Earlier releases recorded no reports, and their old requests are no news.
+                self.unreported_requests.retain(|request| request.number > 0 || self.is_under_way);
                 self.has_backed_up = false;
                 // An `apply` may also end a destruction, by repairing the cluster.
                 if self.destroyed.is_some() && !self.is_under_way && self.members().is_empty() {
@@ -195,7 +211,6 @@ impl History {
             What::Failed { effect, failure } => self.record_failure(effect, failure, at),
             What::Recognised { machine, installation, uuid } => {
                 self.record_installation(machine, installation, at);
-                self.record_reinstallation(machine, installation, &event.run);
                 let history = self.machine_mut(machine);
                 history.provisioned = Some(Provisioned {
                     installation: installation.clone(),
@@ -205,8 +220,9 @@ impl History {
                 });
                 // The machine is installed, so earlier failures no longer matter.
                 history.failures.remove(&EffectKind::Install);
+                self.review_requests(machine);
             }
-            What::Imported { facts } => self.import_facts(facts, &event.run),
+            What::Imported { facts } => self.import_facts(facts, event),
             What::BackupFound { .. } => self.has_had_data = true,
             What::Joined { machine, uid, role } => {
                 self.has_had_data = true;
@@ -229,7 +245,13 @@ impl History {
             What::ApiBack => self.api_silent_since = None,
             What::LostSight { machine } => self.machine_mut(machine).silent_since = Some(at),
             What::Sighted { machine } => self.record_answer(machine),
-            What::Reboot { machine, batch } => self.request_reboot(machine, batch.as_deref()),
+            What::Reboot { machine, batch: Some(batch) } => {
+                self.open_request(machine, Work::Reboot { batch: batch.clone() }, event);
+            }
+            What::Reboot { machine, batch: None } => {
+                self.close_requests(machine, RequestKind::Reboot, RequestState::Cancelled);
+                self.machine_mut(machine).failures.remove(&EffectKind::Reboot);
+            }
             What::HoldBegan { hold } => self.hold = Some(Arc::clone(hold)),
             What::HoldEnded => self.hold = None,
             What::NotReady { machine } => self.machine_mut(machine).not_ready_since = Some(at),
@@ -239,10 +261,11 @@ impl History {
                 history.restarts = None;
             }
             What::MarkedDelete { machine, lost, replace } => {
-                let history = self.machine_mut(machine);
-                history.delete = true;
-                history.lost = *lost;
-                history.replace = *replace;
+                self.open_request(
+                    machine,
+                    Work::Remove { mode: RemovalMode::from_flags(*lost, *replace) },
+                    event,
+                );
             }
             What::LeftBehind { machine } => self.machine_mut(machine).left_behind = true,
             What::HardwareRecorded { machine, installation, uuid, disks } => {
@@ -253,11 +276,8 @@ impl History {
             }
             What::TakenBack { machine } => self.machine_mut(machine).left_behind = false,
             What::Undeleted { machine } => {
-                let history = self.machine_mut(machine);
-                history.delete = false;
-                history.lost = false;
-                history.replace = false;
-                history.removed = false;
+                self.close_requests(machine, RequestKind::Remove, RequestState::Cancelled);
+                self.machine_mut(machine).removed = false;
             }
             What::Retry { machine } => {
                 let history = self.machine_mut(machine);
@@ -275,19 +295,23 @@ impl History {
             What::Held { .. } | What::WaitBegan { .. } | What::WaitEnded { .. } => {}
             What::HooksKnown { names } => self.record_hooks(names, at),
             What::Rebuild { machine, action } => {
-                let history = self.machine_mut(machine);
-                history.rebuild = true;
-                history.rebuild_by = *action;
-                history.held = None;
+                self.open_request(machine, Work::Rebuild { action: *action }, event);
             }
-            What::Renew { machine } => {
-                let history = self.machine_mut(machine);
-                history.renew = true;
-                history.failures.remove(&EffectKind::Restart);
+            What::Renew { machine } => self.open_request(machine, Work::Renew, event),
+            What::Reinstall { machine, scope: Some(scope) } => {
+                self.open_request(machine, Work::Reinstall { scope: *scope }, event);
             }
-            What::Reinstall { machine, scope } => {
-                self.machine_mut(machine).reinstall = *scope;
-                self.done_before.remove(machine);
+            What::Reinstall { machine, scope: None } => {
+                self.close_requests(machine, RequestKind::Reinstall, RequestState::Cancelled);
+            }
+            What::RequestCancelled { machine, kind } => {
+                self.close_requests(machine, *kind, RequestState::Cancelled);
+            }
+            What::RequestVoid { machine, id, reason, .. } => {
+                self.close_where(machine, |request| {
+                    (request.id == *id).then_some(RequestState::Void(*reason))
+                });
+                self.unreported_requests.retain(|request| request.id != *id);
             }
             What::Migrated { from: _, initialized, first_server, machines } => {
                 if *initialized {
@@ -298,6 +322,9 @@ impl History {
                 }
                 for (name, migrated) in machines {
                     self.record_migrated_machine(name, migrated, at);
+                    if migrated.delete && !self.machine_mut(name).is_leaving() {
+                        self.open_request(name, Work::Remove { mode: RemovalMode::InOrder }, event);
+                    }
                 }
             }
         }
@@ -307,7 +334,9 @@ impl History {
     pub fn has_members_with_secrets(&self) -> bool {
         let is_managed =
             |history: &MachineHistory| history.provisioned.as_ref().is_some_and(|it| it.uuid.is_some());
-        self.machines.values().any(|history| is_managed(history) && history.joined.is_some() && !history.lost)
+        self.machines
+            .values()
+            .any(|history| is_managed(history) && history.joined.is_some() && !history.is_declared_lost())
     }
 
     /// Records a machine that cozystack-bootstrap installed. The machine's identity mark and hardware will be observed later.
@@ -316,7 +345,6 @@ impl History {
         history.installs = history.installs.max(1);
         let installation = format!("migrated-{name}");
         history.provisioned.get_or_insert(Provisioned { installation, uuid: None, disks: Vec::new(), at });
-        history.delete |= migrated.delete;
         if let (None, Some(role)) = (&history.joined, migrated.joined) {
             history.joined = Some(Joined { role, uid: None, at });
         }
@@ -328,25 +356,12 @@ impl History {
         self.failures.remove(&EffectKind::GenerateSecrets);
     }
 
-    /// Uses up a reinstall approval if the machine's identity mark is from neither the installation to replace nor an installation
-    /// that was started. In that case the reinstallation is already done, and the log lacks its events, for example because the
-    /// log was restored from a backup. One approval never erases a machine twice.
-    fn record_reinstallation(&mut self, name: &MachineName, found: &str, run: &str) {
-        let history = self.machine_mut(name);
-        let known = history.provisioned.as_ref().map(|known| &known.installation).or(history.before.as_ref());
-        if known.is_some_and(|known| known != found) && history.reinstall.take().is_some() {
-            self.done_before.insert(name.clone(), run.to_owned());
-            self.installed.insert(name.clone());
-        }
-    }
-
     /// Derives the lost result of an installation from the machine's identity mark. If the mark has the id of that installation,
     /// the installation succeeded. An earlier mark means that nothing was erased, so the approval to erase is not used up.
     fn record_installation(&mut self, name: &MachineName, found: &str, at: Timestamp) {
         let history = self.machine_mut(name);
         match history.installing.take() {
             Some(begun) if begun == found => {
-                history.reinstall = None;
                 self.record_transition(name, Transition::Provision, at);
             }
             Some(_) => {
@@ -362,11 +377,18 @@ impl History {
         for name in new {
             let mut all = changes.iter().filter(|change| change.machine.as_ref() == Some(name));
             let is_gone = all.all(|change| change.does == ResourceAction::Delete);
+            self.end_requests_of_vm(name);
             let history = self.machine_mut(name);
             let MachineHistory { installs, removed, .. } = *history;
             let created = (!is_gone).then_some(at);
             *history = MachineHistory { installs, removed, created, ..MachineHistory::default() };
         }
+    }
+
+    /// Destroying a virtual machine is the erasure that `node reinstall` has asked for.
+    fn end_requests_of_vm(&mut self, name: &MachineName) {
+        self.close_requests(name, RequestKind::Reinstall, RequestState::Done);
+        self.void_requests(name, VoidReason::OtherInstallation);
     }
 
     fn record_provisioning(

@@ -10,6 +10,7 @@ pub mod hold;
 pub mod lease;
 pub mod membership;
 pub mod observed;
+pub mod request;
 pub mod roster;
 pub mod shared_record;
 pub mod vitals;

@@ -123,7 +123,7 @@ impl Observed {
                 .history
                 .machines
                 .get(name)
-                .is_some_and(|it| it.reinstall.is_some() && it.joined.is_none());
+                .is_some_and(|it| it.find_requested_erasure().is_some() && it.joined.is_none());
             !is_reinstalled && probe.is_none_or(|probe| probe.running.is_some() && probe.os != Os::Installer)
         };
         let held: Vec<_> = hold.machines.iter().filter(|(name, _)| is_installed(name)).collect();

@@ -56,7 +56,7 @@ impl<'a> Roster<'a> {
     pub fn new(cluster: &'a Cluster, history: &'a History, api: &Known<ObservedApi>) -> Self {
         let remembered = history.machines.iter().filter(|(name, known)| {
             !cluster.machines.contains_key(*name)
-                && (known.joined.is_some() || known.provisioned.is_some() || known.delete)
+                && (known.joined.is_some() || known.provisioned.is_some() || known.is_leaving())
         });
         let unknown = MachineHistory::default();
         let entries = cluster.machines.keys().chain(remembered.map(|(name, _)| name)).map(|name| {
@@ -104,9 +104,9 @@ fn decide_standing(machine: Option<&Machine>, known: &MachineHistory, node: Node
     let was_member = known.joined.is_some()
         || [Transition::Join, Transition::Delete].into_iter().any(|it| known.count_transitions(it) > 0);
     match machine {
-        _ if known.lost => Standing::Lost,
+        _ if known.is_declared_lost() => Standing::Lost,
         _ if known.must_stay_off() => Standing::LeftBehind,
-        _ if known.delete => Standing::Leaving,
+        _ if known.is_leaving() => Standing::Leaving,
         // A restore brings back the Node of a machine that was removed after the backup.
         _ if known.removed && has_node => Standing::Leaving,
         _ if known.removed => Standing::Removed,

@@ -1,7 +1,7 @@
 //! The record that every control plane keeps of the decisions of nix8s, so that a state directory is only a cache.
 //!
 //! Each fact has its own revision. Copies are merged fact by fact, and the higher revision wins, so neither the order of merges
-//! nor the clocks of computers matter.
+//! nor the clocks of computers matter. A closed request also wins over an open request with a higher revision.
 
 use std::collections::BTreeMap;
 
@@ -16,7 +16,7 @@ use crate::state::history::Fact;
 pub const SHARED_FILE: &str = "/var/lib/nix8s/shared.json";
 
 /// The version of the format, which a new kind of fact must raise. A record with a higher version is neither used nor overwritten.
-pub const VERSION: u32 = 1;
+pub const VERSION: u32 = 2;
 
 /// One copy of the record.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -54,6 +54,7 @@ impl SharedRecord {
         if other.created < self.created {
             return Vec::new();
         }
+        self.version = self.version.max(other.version);
         let mut changed = BTreeMap::new();
         if other.created > self.created {
             let before = std::mem::take(&mut self.facts).into_iter().filter(|_| other.follows_destroy);
@@ -64,13 +65,16 @@ impl SharedRecord {
         let render = |fact: &Fact| serde_json::to_string(fact).expect("a fact is plain data");
         for (key, (revision, fact)) in other.facts {
             let is_newer = |(own_revision, own): &(u64, Fact)| {
-                revision > *own_revision
-                    || (revision == *own_revision && fact != *own && render(&fact) > render(own))
+                let (rank, own_rank) = ((is_closed(&fact), revision), (is_closed(own), *own_revision));
+                rank > own_rank || (rank == own_rank && fact != *own && render(&fact) > render(own))
             };
             if self.facts.get(&key).is_none_or(is_newer) {
                 changed.insert(key.clone(), fact.clone());
                 self.facts.insert(key, (revision, fact));
             }
+        }
+        for key in self.prune_requests() {
+            changed.remove(&key);
         }
         changed.into_values().collect()
     }
@@ -80,7 +84,8 @@ impl SharedRecord {
         let mut current: BTreeMap<String, Fact> =
             current.into_iter().map(|fact| (fact.format_key(), fact)).collect();
         let compare = |(key, (_, recorded)): (&String, &(u64, Fact))| {
-            Some(current.remove(key).unwrap_or_else(|| recorded.to_empty())).filter(|fact| fact != recorded)
+            let fact = current.remove(key).unwrap_or_else(|| recorded.to_empty());
+            (fact != *recorded && !is_closed(recorded)).then_some(fact)
         };
         let changed: Vec<Fact> = self.facts.iter().filter_map(compare).collect();
         changed.into_iter().chain(current.into_values()).collect()
@@ -89,11 +94,36 @@ impl SharedRecord {
     /// Stores facts with new revisions.
     pub fn revise(&mut self, facts: Vec<Fact>) {
         for fact in facts {
+            self.version = VERSION;
             let key = fact.format_key();
             let revision = self.facts.get(&key).map_or(1, |(revision, _)| revision.saturating_add(1));
             self.facts.insert(key, (revision, fact));
         }
+        self.prune_requests();
     }
+
+    /// Deletes the requests that a higher number has superseded, and returns their keys. The record therefore grows with the
+    /// machines, and not with time.
+    fn prune_requests(&mut self) -> Vec<String> {
+        let requests = || {
+            self.facts.iter().filter_map(|(key, (_, fact))| {
+                if let Fact::Request(request) = fact { Some((key, request)) } else { None }
+            })
+        };
+        let mut latest = BTreeMap::new();
+        for (_, request) in requests() {
+            let number = latest.entry(request.series()).or_default();
+            *number = request.number.max(*number);
+        }
+        let superseded = requests().filter(|(_, request)| request.number < latest[&request.series()]);
+        let keys: Vec<String> = superseded.map(|(key, _)| key.clone()).collect();
+        keys.iter().for_each(|key| drop(self.facts.remove(key)));
+        keys
+    }
+}
+
+fn is_closed(fact: &Fact) -> bool {
+    matches!(fact, Fact::Request(request) if !request.is_open())
 }
 
 #[cfg(test)]

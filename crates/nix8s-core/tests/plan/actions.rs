@@ -123,7 +123,7 @@ fn a_switch_makes_a_tested_system_permanent() {
 #[test]
 fn the_configured_action_applies_to_every_change() {
     let mut world = asked(Action::Switch);
-    world.history("w1").rebuild = false;
+    world.history("w1").requests.clear();
     world.machine("w1").action = Action::Boot;
     carry_out(&mut world);
     assert_eq!((ids(&world), world.plan().waits[1].cause), (Vec::new(), Cause::AsAsked));
@@ -141,7 +141,7 @@ fn the_configured_action_applies_to_every_change() {
 #[test]
 fn a_system_that_needs_a_restart_which_is_not_allowed_waits_for_one() {
     let mut world = asked(Action::Switch);
-    world.history("w1").rebuild = false;
+    world.history("w1").requests.clear();
     world.cluster.upgrade.reboot = Reboot::Never;
     let before = world.probe("w1").running.clone().unwrap();
     assert!(ids(&world).contains(&"switch:w1".to_owned()));

@@ -68,7 +68,7 @@ fn a_single_server_with_etcd_or_another_control_plane_waits_for_the_state_of_etc
 #[test]
 fn a_server_with_sqlite_is_not_removed_and_no_second_control_plane_joins() {
     let mut world = alone(&["cp1", "w1"]);
-    world.history("cp1").delete = true;
+    world.request_removal("cp1", RemovalMode::InOrder);
     assert!(world.planned().contains("cp1 has the only copy of the cluster's data"), "{}", world.planned());
     assert!(world.plan().steps.is_empty());
     let mut world = ready(K3s, &["cp1", "cp2"]);

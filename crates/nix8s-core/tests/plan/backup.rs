@@ -114,7 +114,7 @@ fn machines_go_back_to_an_earlier_release_before_their_cluster_is_restored() {
 fn a_control_plane_leaves_after_a_backup() {
     let mut world = ready(K3s, &["cp1", "cp2", "cp3", "w1"]);
     world.cluster.backup = Backup { is_on: true, ..Backup::default() };
-    world.history("cp3").delete = true;
+    world.request_removal("cp3", RemovalMode::InOrder);
     assert_eq!(planned(&world), (true, false));
     (world.seen.backup.made, world.seen.backup.is_incomplete) = (Some(world.now), true);
     world.seen.history.has_backed_up = true;

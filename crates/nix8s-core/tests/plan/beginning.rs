@@ -62,7 +62,7 @@ fn the_failure_of_an_installation_is_forgotten_when_its_system_runs() {
     world.history("w1").failures.insert(EffectKind::Install, failures);
     let what =
         What::Recognised { machine: name("w1"), installation: "w1-1".to_owned(), uuid: "uuid-w1".to_owned() };
-    let event = Event { v: EVENT_VERSION, at: now(), seq: 1, run: "test".to_owned(), what };
+    let event = Event { v: EVENT_VERSION, at: now(), seq: 1, run: "test".to_owned(), author: None, what };
     world.seen.history.apply(&event);
     assert!(world.history("w1").failures.is_empty());
 }
@@ -75,7 +75,14 @@ fn nothing_is_installed_without_its_secrets() {
     world.seen.history.failures.insert(EffectKind::GenerateSecrets, failures);
     assert_snapshot!(world.planned());
     let what = What::RunStarted { command: "apply".to_owned() };
-    world.seen.history.apply(&Event { v: EVENT_VERSION, at: now(), seq: 1, run: "test".to_owned(), what });
+    world.seen.history.apply(&Event {
+        v: EVENT_VERSION,
+        at: now(),
+        seq: 1,
+        run: "test".to_owned(),
+        author: None,
+        what,
+    });
     assert!(world.plan().steps.iter().any(|step| step.effect.kind() == EffectKind::GenerateSecrets));
 }
 

@@ -28,6 +28,7 @@ use nix8s_core::state::history::Failures;
 use nix8s_core::state::observed::EtcdData;
 use nix8s_core::state::observed::Known;
 use nix8s_core::state::observed::Os;
+use nix8s_core::state::request::RemovalMode;
 
 use crate::world::World;
 use crate::world::blank;
@@ -126,8 +127,7 @@ fn terraform_neither_destroys_nor_restarts_a_member_while_the_api_does_not_answe
         let mut world = created_by(ready(K3s, &["cp1", "w1", "w2"]), Provisioner::Terraform);
         exist(&mut world, &["w1", "w2"]);
         if does == ResourceAction::Replace {
-            let history = world.history("w1");
-            (history.delete, history.lost, history.replace) = (true, true, true);
+            world.request_removal("w1", RemovalMode::Replaced);
             world.approval.erase.insert(name("w1"), EraseScope::System);
         }
         world.seen.api = Known::Unknown;

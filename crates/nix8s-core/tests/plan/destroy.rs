@@ -37,7 +37,7 @@ fn silent_machines_are_named_and_lost_ones_are_left_out() {
     let mut world = taken_down(&["cp1", "w1", "w2"]);
     world.silence("w1");
     assert_snapshot!(world.planned());
-    world.history("w1").lost = true;
+    world.request_removal("w1", RemovalMode::Lost);
     assert!(!world.planned().contains("w1"), "{}", world.planned());
 }
 

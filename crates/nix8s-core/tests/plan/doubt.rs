@@ -417,7 +417,7 @@ fn a_cluster_of_kubeadm_keeps_the_address_of_its_api() {
     let new = says(&mut world, "10.0.0.1:6443", Some("10.0.0.6"));
     assert!(new.contains("remove `ha.vip`"), "{new}");
     says(&mut world, "10.0.0.1:6443", None);
-    world.history("cp1").delete = true;
+    world.request_removal("cp1", RemovalMode::InOrder);
     let plan = world.planned();
     assert!(plan.contains("cp1 is not removed: all machines reach the API at its address"), "{plan}");
     assert!(!plan.contains(":cp1"), "{plan}");

@@ -216,7 +216,7 @@ fn a_control_plane_that_loses_its_data_joins_the_others_and_begins_no_cluster() 
     assert_eq!(rejoins(&world), ["cp3 cp1"]);
     world.probe("cp3").role = server_line("1");
     // The server that they name is being removed.
-    world.history("cp1").delete = true;
+    world.request_removal("cp1", RemovalMode::InOrder);
     assert_eq!(rejoins(&world), ["cp2 cp3", "cp3 cp2"]);
     // A virtual address leads to any control plane that is running.
     world.cluster.ha.vip = Some("10.0.0.10".parse().unwrap());
@@ -276,7 +276,7 @@ fn a_lost_majority_is_reported_with_the_command_for_recovery() {
     let mut world = ready(K3s, &["cp1", "cp2", "cp3"]);
     world.seen.api = Known::Unknown;
     for lost in ["cp2", "cp3"] {
-        (world.history(lost).lost, world.history(lost).delete) = (true, true);
+        world.request_removal(lost, RemovalMode::Lost);
         world
             .seen
             .machines

@@ -189,7 +189,7 @@ fn a_member_stays_in_its_cluster_until_its_new_system_can_be_installed() {
     let reinstalled = || {
         let mut world = ready(K3s, &["cp1", "w1"]);
         world.approval.erase.insert(name("w1"), EraseScope::System);
-        world.history("w1").reinstall = Some(EraseScope::System);
+        world.request("w1", Work::Reinstall { scope: EraseScope::System });
         world
     };
     let leaves = |world: &World| world.plan().steps.iter().any(|step| step.id.ends_with(":w1"));
@@ -314,7 +314,7 @@ fn a_member_stays_in_its_cluster_if_kexec_would_cut_it_off() {
         has.interfaces.insert("br0".to_owned(), Interface { addresses, ..above("up0") });
         world.probe("w1").equipment = Some(Arc::new(has));
         world.approval.erase.insert(name("w1"), EraseScope::System);
-        world.history("w1").reinstall = Some(EraseScope::System);
+        world.request("w1", Work::Reinstall { scope: EraseScope::System });
         assert!(verdict(&world).contains(" up0, which the default kexec installer"), "{}", world.planned());
         world.cluster.anywhere.image = Some("with-vlans.tar.gz".to_owned());
         assert_eq!(verdict(&world), "fits");

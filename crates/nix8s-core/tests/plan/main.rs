@@ -24,6 +24,7 @@ mod recovery;
 mod reinstallations;
 mod removals;
 mod replacements;
+mod requests;
 mod rotation;
 mod rules;
 mod scripts;

@@ -27,8 +27,7 @@ fn a_cluster_is_not_running_while_a_node_awaits_its_replacement() {
     let mut world = ready(K3s, &["cp1", "w1"]);
     world.silence("w1");
     world.node("w1").ready = false;
-    let history = world.history("w1");
-    (history.delete, history.lost, history.replace) = (true, true, true);
+    world.request_removal("w1", RemovalMode::Replaced);
     world.approval.task = Some(Task::Start);
     assert_eq!(list_reasons(&world), [Reason::NodeAwaitsApply { name: name("w1") }]);
 }
@@ -37,8 +36,8 @@ fn a_cluster_is_not_running_while_a_node_awaits_its_replacement() {
 fn a_restore_reports_the_node_of_a_removed_machine_while_that_node_still_looks_ready() {
     let mut world = ready(K3s, &["cp1", "w1"]);
     world.silence("w1");
-    let history = world.history("w1");
-    (history.delete, history.removed) = (true, true);
+    world.request_removal("w1", RemovalMode::InOrder);
+    world.history("w1").removed = true;
     world.approval.task = Some(Task::Rejoin);
     assert!(list_reasons(&world).contains(&Reason::NodeAwaitsApply { name: name("w1") }));
 }

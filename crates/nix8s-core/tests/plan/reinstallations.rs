@@ -18,7 +18,7 @@ const ALL: [&str; 4] = ["cp1", "cp2", "cp3", "w1"];
 fn request_reinstallation(machines: &[&str]) -> World {
     let mut world = ready(K3s, &ALL);
     for machine in machines {
-        world.history(machine).reinstall = Some(EraseScope::System);
+        world.request(machine, Work::Reinstall { scope: EraseScope::System });
         world.approval.erase.insert(name(machine), EraseScope::System);
     }
     world
@@ -157,7 +157,7 @@ fn a_forecast_removes_a_lost_member_before_a_healthy_one() {
     world.silence("cp3");
     world.unhealthy("cp3");
     world.node("cp3").ready = false;
-    (world.history("cp3").delete, world.history("cp3").lost) = (true, true);
+    world.request_removal("cp3", RemovalMode::Lost);
     // This is the forecast of a run whose first plan only makes a backup.
     let first = nix8s_core::planner::plan::Plan { steps: Vec::new(), ..world.plan() };
     let steps = nix8s_core::planner::reconcile::forecast_steps(

@@ -48,7 +48,7 @@ fn a_control_plane_leaves_etcd_first_and_only_with_a_majority() {
 #[test]
 fn the_last_copy_of_the_data_is_not_taken_down() {
     let mut world = ready(K3s, &["cp1", "w1"]);
-    world.history("cp1").delete = true;
+    world.request_removal("cp1", RemovalMode::InOrder);
     assert_snapshot!(world.planned());
 }
 
@@ -57,7 +57,7 @@ fn the_last_copy_of_the_data_is_not_taken_down() {
 fn all_members_of_etcd_are_not_removed_together() {
     let mut world = ready(K3s, &["cp1", "cp2", "w1"]);
     for name in ["cp1", "cp2"] {
-        world.history(name).delete = true;
+        world.request_removal(name, RemovalMode::InOrder);
     }
     assert_snapshot!(world.planned());
 }
@@ -67,8 +67,7 @@ fn a_silent_member_waits_for_a_person() {
     let mut world = without(&["cp1", "w1", "w2"], "w2");
     world.silence("w2");
     assert_snapshot!(world.planned());
-    world.history("w2").delete = true;
-    world.history("w2").lost = true;
+    world.request_removal("w2", RemovalMode::Lost);
     world.node("w2").ready = false;
     assert_snapshot!(world.planned());
 }
@@ -76,8 +75,7 @@ fn a_silent_member_waits_for_a_person() {
 #[test]
 fn a_machine_that_was_declared_lost_and_answers_is_reported() {
     let mut world = ready(K3s, &["cp1", "w1"]);
-    world.history("w1").delete = true;
-    world.history("w1").lost = true;
+    world.request_removal("w1", RemovalMode::Lost);
     assert_snapshot!(world.planned(), @"- NotOurMachine: w1 was declared lost, but answers: run `nix8s node delete w1` without --lost");
 }
 
@@ -102,7 +100,14 @@ fn a_lost_control_plane_that_returns_is_cleaned_unless_its_etcd_has_a_quorum() {
         What::Done { effect: forget, took_ms: 0, note: None },
         What::Undeleted { machine: name("cp3") },
     ] {
-        world.seen.history.apply(&Event { v: 1, seq: 1, at: now(), run: "run".to_owned(), what });
+        world.seen.history.apply(&Event {
+            v: 1,
+            seq: 1,
+            at: now(),
+            run: "run".to_owned(),
+            author: None,
+            what,
+        });
     }
     let cleans = |world: &World| world.plan().steps.iter().any(|step| step.id == "clean:cp3");
     *world.probe("cp3") = Probe { etcd: None, ..former.clone() };
@@ -158,7 +163,7 @@ fn unmanaged_nodes_are_reported_and_left_alone() {
 #[test]
 fn a_control_plane_that_cannot_be_removed_does_not_block_others() {
     let mut world = ready(K3s, &["cp1", "cp2", "cp3", "w1"]);
-    world.history("cp2").delete = true;
+    world.request_removal("cp2", RemovalMode::InOrder);
     world.cluster.version = "v1.35.0".parse().unwrap();
     world.evaluate("a");
     world.copy_all();
@@ -178,8 +183,7 @@ fn a_control_plane_that_cannot_be_removed_does_not_block_others() {
 #[test]
 fn another_machine_at_the_address_of_a_lost_one_does_not_block_its_removal() {
     let mut world = ready(K3s, &["cp1", "w1"]);
-    world.history("w1").delete = true;
-    world.history("w1").lost = true;
+    world.request_removal("w1", RemovalMode::Lost);
     world.node("w1").ready = false;
     world.probe("w1").hardware.uuid = "another".to_owned();
     let expected = "delete-node:w1 [Removes]: it was declared lost\n\
@@ -201,8 +205,7 @@ fn after_the_loss_of_all_control_planes_new_ones_are_installed_and_wait_for_the_
         let mut machine = new.seen.machines[&name(cp)].clone();
         machine.probe.as_mut().unwrap().hardware.uuid = format!("new-{cp}");
         world.seen.machines.insert(name(cp), machine);
-        let history = world.history(cp);
-        (history.delete, history.lost, history.replace) = (true, true, true);
+        world.request_removal(cp, RemovalMode::Replaced);
     }
     assert!(world.planned().starts_with("forget:cp1: it has left\n"), "{}", world.planned());
     for cp in ["cp1", "cp2"] {
@@ -218,8 +221,7 @@ fn after_the_loss_of_all_control_planes_new_ones_are_installed_and_wait_for_the_
 fn the_replacement_of_a_lost_machine_is_other_hardware_and_may_be_installed() {
     let mut world = ready(K3s, &["cp1", "w1"]);
     let mut blank = blank(K3s, &["cp1", "w1"]);
-    world.history("w1").delete = true;
-    world.history("w1").lost = true;
+    world.request_removal("w1", RemovalMode::Lost);
     let Known::Known(api) = &mut world.seen.api else { unreachable!() };
     api.nodes.remove(&name("w1"));
     let forgotten = Effect::Forget { machine: name("w1"), tombstone: true };
@@ -257,7 +259,14 @@ fn steps_without_approval_wait_and_the_others_run() {
 }
 
 fn event(what: What) -> Event {
-    Event { v: nix8s_core::state::event::EVENT_VERSION, at: now(), seq: 1, run: "test".to_owned(), what }
+    Event {
+        v: nix8s_core::state::event::EVENT_VERSION,
+        at: now(),
+        seq: 1,
+        run: "test".to_owned(),
+        author: None,
+        what,
+    }
 }
 
 #[test]
@@ -269,6 +278,7 @@ fn an_approved_reinstallation_happens_once_and_ends_with_a_removal() {
         at: now(),
         seq: 1,
         run: "test".to_owned(),
+        author: None,
         what,
     };
     let asked = |scope| event(What::Reinstall { machine: name("w1"), scope });
@@ -301,12 +311,14 @@ fn an_approved_reinstallation_happens_once_and_ends_with_a_removal() {
         event(What::Done { effect: forgotten, took_ms: 1, note: None }),
         asked(None),
     ];
+    let before = world.seen.history.clone();
     for end in ends {
+        world.seen.history = before.clone();
         world.seen.history.apply(&asked(Some(EraseScope::All)));
         world.seen.history.apply(&begun);
-        assert_eq!(world.history("w1").reinstall, Some(EraseScope::All));
+        assert_eq!(world.history("w1").find_requested_erasure(), Some(EraseScope::All));
         world.seen.history.apply(&end);
-        assert_eq!(world.history("w1").reinstall, None, "{end:?}");
+        assert_eq!(world.history("w1").find_requested_erasure(), None, "{end:?}");
     }
     // It still has the previous mark: nothing was erased, so that the request is still open and the approval
     // is not used up.
@@ -315,7 +327,7 @@ fn an_approved_reinstallation_happens_once_and_ends_with_a_removal() {
     world.seen.history.apply(&begun);
     assert!(world.seen.history.installed.contains(&name("w1")));
     world.seen.history.apply(&seen("first"));
-    assert_eq!(world.history("w1").reinstall, Some(EraseScope::All));
+    assert_eq!(world.history("w1").find_requested_erasure(), Some(EraseScope::All));
     assert!(!world.seen.history.installed.contains(&name("w1")));
 }
 
@@ -338,7 +350,7 @@ fn a_reinstallation_that_the_log_does_not_know_of_is_not_repeated() {
     assert!(world.planned().contains("clean:w1"), "{}", world.planned());
     world.seen.history.apply(&recognised);
     world.seen.history.apply(&begins);
-    assert_eq!(world.history("w1").reinstall, None);
+    assert_eq!(world.history("w1").find_requested_erasure(), None);
     assert!(!world.planned().contains("clean:w1"), "{}", world.planned());
     // A repeated request is accepted.
     world.seen.history.apply(&asked(Some(EraseScope::System)));
@@ -381,7 +393,7 @@ fn a_machine_that_needs_no_installation_is_not_erased_even_with_approval() {
 #[test]
 fn a_reinstallation_needs_no_second_approval() {
     let mut world = ready(K3s, &["cp1", "w1", "w2"]);
-    world.history("w1").reinstall = Some(EraseScope::System);
+    world.request("w1", Work::Reinstall { scope: EraseScope::System });
     world.approval.denied = [Risk::Removes].into();
     world.approval.erase.insert(name("w1"), EraseScope::System);
     let plan = world.planned();

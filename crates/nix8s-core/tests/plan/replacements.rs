@@ -64,7 +64,7 @@ fn a_worker_is_removed_after_its_replacement_has_joined() {
 #[test]
 fn a_removal_by_the_user_does_not_wait_for_a_replacement() {
     let mut world = replaced(&["w1", "w2"], &["w3", "w4"]);
-    world.history("w2").delete = true;
+    world.request_removal("w2", RemovalMode::InOrder);
     assert!(leaves(&world, "w2"), "{}", world.planned());
 }
 
@@ -88,7 +88,7 @@ fn machines_are_reinstalled_one_after_the_other() {
     let mut world = ready(K3s, &["cp1", "cp2", "cp3", "w1", "w2"]);
     let blank = blank(K3s, &["cp1", "cp2", "cp3", "w1", "w2"]);
     for machine in ["cp1", "cp2", "w1", "w2"] {
-        world.history(machine).reinstall = Some(EraseScope::System);
+        world.request(machine, Work::Reinstall { scope: EraseScope::System });
         world.approval.erase.insert(name(machine), EraseScope::System);
     }
     let first = ["cp1", "cp2", "w1", "w2"].map(|who| leaves(&world, who));

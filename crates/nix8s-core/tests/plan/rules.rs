@@ -291,7 +291,7 @@ fn rule_17_counts_a_silent_machine_whose_removal_has_started() {
     let mut world = ready(K3s, &FIVE);
     world.approval.max_affected = Some(4);
     world.cluster.upgrade.max_unavailable = 2;
-    world.history("w1").delete = true;
+    world.request_removal("w1", RemovalMode::InOrder);
     world.node("w1").cordon = Cordon::Managed;
     world.new_kernel();
     world.copy_all();
@@ -303,7 +303,7 @@ fn rule_17_counts_a_silent_machine_whose_removal_has_started() {
 
 #[test]
 fn rule_17_a_restarted_loop_still_counts_the_machines_that_it_had_affected() {
-    let event = |what| Event { v: EVENT_VERSION, seq: 1, at: now(), run: "r".to_owned(), what };
+    let event = |what| Event { v: EVENT_VERSION, seq: 1, at: now(), run: "r".to_owned(), author: None, what };
     let start = |command: &str| event(What::RunStarted { command: command.to_owned() });
     let end = |outcome: &str| event(What::RunEnded { outcome: outcome.to_owned() });
     let affected = || event(What::Started { effect: drain("w1").remove(0) });

@@ -66,7 +66,7 @@ pub fn with(mut world: World, scripts: Vec<Script>) -> World {
 }
 
 pub fn happens(world: &mut World, what: What) {
-    let event = Event { v: EVENT_VERSION, seq: 0, at: world.now, run: String::new(), what };
+    let event = Event { v: EVENT_VERSION, seq: 0, at: world.now, run: String::new(), author: None, what };
     world.seen.history.apply(&event);
 }
 

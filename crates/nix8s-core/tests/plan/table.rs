@@ -95,7 +95,7 @@ fn row_8_content_of_a_data_disk_needs_its_own_approval() {
     member.probe("w1").hardware.disks.push(data);
     Arc::make_mut(&mut member.machine("w1").disks).data = vec!["/dev/disk/by-id/data".to_owned()];
     member.approval.erase.insert(name("w1"), EraseScope::System);
-    member.history("w1").reinstall = Some(EraseScope::System);
+    member.request("w1", Work::Reinstall { scope: EraseScope::System });
     assert_eq!(about_w1(&member), waits);
 }
 
@@ -112,7 +112,7 @@ fn nothing_is_installed_on_a_missing_disk() {
     let mut member = ready(K3s, &["cp1", "w1"]);
     Arc::make_mut(&mut member.machine("w1").disks).main = Some("/dev/disk/by-id/other".to_owned());
     member.approval.erase.insert(name("w1"), EraseScope::System);
-    member.history("w1").reinstall = Some(EraseScope::System);
+    member.request("w1", Work::Reinstall { scope: EraseScope::System });
     assert!(about_w1(&member).contains("has no such disk"), "{}", about_w1(&member));
     assert_eq!(member.plan().steps, []);
 }

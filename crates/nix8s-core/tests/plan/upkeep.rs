@@ -31,7 +31,14 @@ fn renewed(world: &World) -> String {
 
 fn done(world: &mut World, effect: Effect) {
     let what = What::Done { effect, took_ms: 0, note: None };
-    world.seen.history.apply(&Event { v: EVENT_VERSION, seq: 0, at: world.now, run: String::new(), what });
+    world.seen.history.apply(&Event {
+        v: EVENT_VERSION,
+        seq: 0,
+        at: world.now,
+        run: String::new(),
+        author: None,
+        what,
+    });
 }
 
 #[test]
@@ -144,7 +151,7 @@ fn certificates_are_renewed_when_the_user_asks() {
     for name in ["cp1", "cp2", "cp3"] {
         world.probe(name).certificates_end = Some(days(300));
     }
-    world.history("cp2").renew = true;
+    world.request("cp2", Work::Renew);
     assert_eq!(renewed(&world), "cp2");
     done(&mut world, Effect::Restart { machine: name("cp2"), voted: true, renew: true });
     assert_eq!(renewed(&world), "");

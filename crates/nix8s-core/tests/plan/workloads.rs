@@ -235,8 +235,10 @@ fn a_machine_with_the_only_copy_of_a_volume_is_removed_or_erased_only_with_appro
             ..found[0].clone()
         });
         world.workloads().volumes = vec![on(path)];
-        world.history("w1").delete = erase.is_none();
-        world.history("w1").reinstall = erase;
+        world.request(
+            "w1",
+            erase.map_or(Work::Remove { mode: RemovalMode::InOrder }, |scope| Work::Reinstall { scope }),
+        );
         world.approval.erase.extend(erase.map(|scope| (name("w1"), scope)));
         assert_eq!(world.has_wait(ReasonKind::HasLocalVolumes), is_lost, "{}", world.planned());
         assert_eq!(world.has_step("cordon:w1"), !is_lost, "{}", world.planned());
@@ -350,7 +352,7 @@ fn with_the_defaults_the_limit_on_affected_machines_spares_updates_but_not_remov
 
     let mut world = ready(K3s, &NAMES);
     world.cluster.has_defaults = true;
-    NAMES[3..].iter().for_each(|machine| world.history(machine).delete = true);
+    NAMES[3..].iter().for_each(|machine| world.request_removal(machine, RemovalMode::InOrder));
     assert!(world.has_wait(ReasonKind::TooManyAreAffected) && world.plan().steps.is_empty());
 }
 

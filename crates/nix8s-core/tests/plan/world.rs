@@ -14,8 +14,12 @@ use nix8s_core::planner::plan::*;
 use nix8s_core::planner::reconcile;
 use nix8s_core::secret::Secret;
 use nix8s_core::state::effect::Effect;
+use nix8s_core::state::event::Event;
+use nix8s_core::state::event::What;
 use nix8s_core::state::history::*;
 use nix8s_core::state::observed::*;
+pub use nix8s_core::state::request::RemovalMode;
+pub use nix8s_core::state::request::Work;
 
 /// The time of every plan.
 pub fn now() -> Timestamp {
@@ -251,6 +255,15 @@ impl World {
 
     pub fn history(&mut self, n: &str) -> &mut MachineHistory {
         self.seen.history.machine_mut(&name(n))
+    }
+
+    pub fn request(&mut self, n: &str, work: Work) {
+        let (what, author) = (What::for_request(name(n), work), Some("user".to_owned()));
+        self.seen.history.apply(&Event { v: 1, seq: 0, at: self.now, run: String::new(), author, what });
+    }
+
+    pub fn request_removal(&mut self, n: &str, mode: RemovalMode) {
+        self.request(n, Work::Remove { mode });
     }
 
     pub fn silence(&mut self, n: &str) {

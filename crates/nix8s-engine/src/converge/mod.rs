@@ -140,6 +140,12 @@ pub async fn converge(
             break ending;
         }
     };
+    // A command may have left a cancellation for this run to publish, for example while the run was asking its question.
+    let recorded = journal.count_events();
+    marker::record_submissions(&*ports.store, Some(&world.cluster), &mut journal)?;
+    if journal.count_events() > recorded {
+        run.share_events(&mut journal, stop).await?;
+    }
     run.finish(&mut journal, &ending, hear).await?;
     let approval = &world.approval;
     let whole =

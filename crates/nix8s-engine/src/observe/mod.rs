@@ -5,6 +5,7 @@ mod changes;
 pub(crate) mod machine;
 mod objects;
 pub(crate) mod platform;
+mod requests;
 pub mod survey;
 pub mod system_changes;
 mod systems;
@@ -106,6 +107,7 @@ pub async fn observe(
         journal.record(changes)?;
         seen.history = journal.history().clone();
     }
+    requests::report_void_requests(world, journal, &mut seen, hear)?;
     seen.apply_hold();
     workloads::add_workloads(world, &mut seen).await;
     if let Some(hold) = journal.history().hold.as_ref().filter(|_| seen.history.hold.is_none())
@@ -368,9 +370,9 @@ pub fn list_observed_machines<'a>(cluster: &'a Cluster, history: &'a History) ->
     let machines = &cluster.machines;
     let known = history.machines.iter().filter(|(name, history)| {
         !machines.contains_key(*name)
-            && (history.provisioned.is_some() || history.joined.is_some() || history.delete)
+            && (history.provisioned.is_some() || history.joined.is_some() || history.is_leaving())
     });
-    let leaves = |name| history.machines.get(name).is_some_and(|history| history.delete);
+    let leaves = |name| history.machines.get(name).is_some_and(|history| history.is_leaving());
     let configured = machines.values().filter(|m| !m.skip || leaves(&m.name)).map(|m| &m.name);
     configured.chain(known.map(|(name, _)| name)).collect()
 }

@@ -9,6 +9,8 @@ use nix8s_core::state::event::What;
 use nix8s_core::state::history::Contact;
 use nix8s_core::state::history::Fact;
 use nix8s_core::state::history::History;
+use nix8s_core::state::request::RequestState;
+use nix8s_core::state::request::VoidReason;
 use nix8s_core::state::shared_record::SharedRecord;
 use serde::Deserialize;
 use serde::Serialize;
@@ -17,6 +19,7 @@ use crate::port::Store;
 use crate::state::export;
 use crate::state::journal::Journal;
 use crate::state::layout;
+use crate::state::marker;
 use crate::world::World;
 
 #[derive(Serialize, Deserialize)]
@@ -27,11 +30,11 @@ struct LocalCopy<R> {
 }
 
 /// Reads this computer's copy. A copy that is damaged or ahead of the event log is ignored, so that all facts are imported again.
-pub fn read_copy(store: &dyn Store, journal: &Journal) -> io::Result<Option<SharedRecord>> {
+pub fn read_copy(store: &dyn Store, events: u64) -> io::Result<Option<SharedRecord>> {
     let copy = store
         .read(layout::SHARED_RECORD)?
         .and_then(|bytes| serde_json::from_slice::<LocalCopy<SharedRecord>>(&bytes).ok());
-    Ok(copy.filter(|copy| copy.events <= journal.count_events()).map(|copy| copy.record))
+    Ok(copy.filter(|copy| copy.events <= events).map(|copy| copy.record))
 }
 
 pub fn save_copy(store: &dyn Store, journal: &Journal, record: &SharedRecord) -> io::Result<()> {
@@ -69,14 +72,6 @@ pub fn import_facts(world: &World, journal: &mut Journal, mut facts: Vec<Fact>) 
     let mut versions = Vec::new();
     for fact in &facts {
         match fact {
-            // The marker of an earlier `node delete` would undo a `node undelete` from another computer.
-            Fact::Removal(name, _) => {
-                if *fact == fact.to_empty() && store.read(&layout::delete_marker_path(name))?.is_some() {
-                    store.warn(format!("another computer has cancelled the removal of {name}: to remove the machine, run `nix8s \
-                     node delete {name}` again"));
-                }
-                store.remove(&layout::delete_marker_path(name))?;
-            }
             // The machine may leave the configuration before this computer has applied anything.
             Fact::Contact(name, Some(_)) if store.read(&layout::config_path(name))?.is_none() => {
                 world.machine(name).map_or(Ok(()), |machine| export::save_former(store, machine))?;
@@ -93,9 +88,32 @@ pub fn import_facts(world: &World, journal: &mut Journal, mut facts: Vec<Fact>) 
     }
     facts.retain(|fact| !matches!(fact, Fact::Contact(..) | Fact::StateVersion(..)));
     let has_facts = !facts.is_empty();
+    if has_facts {
+        marker::record_submissions(store, Some(&world.cluster), journal)?;
+    }
     let facts = facts.iter().map(serde_json::to_value).collect::<Result<_, _>>()?;
     journal.record(has_facts.then_some(What::Imported { facts }))?;
     Ok(has_facts)
+}
+
+/// A request that was made while no control plane answered may have an outdated number. No other computer can have carried that
+/// request out, so it is made again, unless it is destructive. `before` is this computer's copy from before the import.
+pub fn repeat_unpublished_requests(journal: &mut Journal, before: &SharedRecord) -> io::Result<()> {
+    for request in journal.history().unreported_requests.clone() {
+        let is_outdated = request.state == RequestState::Void(VoidReason::Superseded)
+            && request.is_local
+            && request.number > 0;
+        let was_published = || {
+            before.list_facts().any(|fact| matches!(fact, Fact::Request(it) if it.series() == request.series() && (it.id == request.id || it.number > request.number)))
+        };
+        if is_outdated && !request.work.kind().row().is_destructive && !was_published() {
+            journal.record_as(
+                request.describe_author(),
+                [What::for_request(request.subject.machine.clone(), request.work.clone())],
+            )?;
+        }
+    }
+    Ok(())
 }
 
 /// Adds the connection settings of members that this computer has never seen in a configuration. Returns whether any were added.

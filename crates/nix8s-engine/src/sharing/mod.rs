@@ -8,14 +8,20 @@ use std::collections::BTreeMap;
 use std::collections::BTreeSet;
 use std::io;
 use std::sync::Arc;
+use std::time::Duration;
 
 use futures_util::future::join_all;
+use jiff::Timestamp;
 use nix8s_core::model::Machine;
 use nix8s_core::model::MachineName;
+use nix8s_core::state::event::EVENT_VERSION;
+use nix8s_core::state::event::Event;
+use nix8s_core::state::event::What;
 use nix8s_core::state::history::Fact;
 use nix8s_core::state::history::History;
 use nix8s_core::state::observed::ObservedMachine;
 use nix8s_core::state::observed::Os;
+use nix8s_core::state::request::Request;
 use nix8s_core::state::roster::list_current_control_planes;
 use nix8s_core::state::shared_record;
 use nix8s_core::state::shared_record::SharedRecord;
@@ -24,6 +30,8 @@ use nix8s_core::value::digest;
 use serde::Deserialize;
 
 use crate::state::journal::Journal;
+use crate::state::marker;
+use crate::state::snapshot;
 use crate::world::World;
 
 /// Whether an exchange may write to the control planes.
@@ -77,6 +85,45 @@ pub async fn fetch_existing_copies(world: &World, history: &History) -> Vec<Remo
     copies
 }
 
+/// Lists the open requests of all computers, and waits at most `patience` for each control plane. Records nothing.
+///
+/// # Errors
+/// When the state directory cannot be read.
+pub async fn fetch_open_requests(world: &World, patience: Duration) -> io::Result<Vec<Request>> {
+    let ports = &world.ports;
+    ports.exec.prepare_logins().await;
+    let fetch = async |machine: &Arc<Machine>| {
+        tokio::select! {
+            biased;
+            // Reading changes nothing, so it can be dropped.
+            copies = fetch_copies(world, std::slice::from_ref(machine)) => copies,
+            () = world.sleep(patience) => Vec::new(),
+        }
+    };
+    let read = snapshot::read_history(&*ports.store)?;
+    let mut history = marker::preview_submissions(&*ports.store, Some(&world.cluster), read.history)?;
+    let copies = join_all(list_control_planes(world, &history).iter().map(fetch)).await;
+    let mut record = local::read_copy(&*ports.store, read.end.seq)?
+        .unwrap_or_else(|| SharedRecord::new(world.cluster.name.clone(), Timestamp::MIN));
+    let facts =
+        copies.into_iter().flatten().filter_map(|copy| copy.record).flat_map(|other| record.merge(other));
+    let what = What::Imported { facts: facts.map(serde_json::to_value).collect::<Result<_, _>>()? };
+    history.apply(&Event {
+        v: EVENT_VERSION,
+        seq: 0,
+        at: ports.clock.now(),
+        run: String::new(),
+        author: None,
+        what,
+    });
+    // A request that still waits for the lock has no time yet.
+    let date = |request: &Request| Request {
+        at: if request.at == Timestamp::UNIX_EPOCH { ports.clock.now() } else { request.at },
+        ..request.clone()
+    };
+    Ok(history.list_open_requests().map(date).collect())
+}
+
 async fn fetch_copies(world: &World, machines: &[Arc<Machine>]) -> Vec<RemoteCopy> {
     #[derive(Deserialize)]
     struct Header {
@@ -110,7 +157,7 @@ impl Sharing {
     /// # Errors
     /// When the state directory cannot be read.
     pub fn open(world: &World, journal: &Journal, direction: Direction) -> io::Result<Self> {
-        let record = local::read_copy(&*world.ports.store, journal)?;
+        let record = local::read_copy(&*world.ports.store, journal.count_events())?;
         let digest = record.as_ref().map(|record| digest::short_sha256(render_record(record).as_bytes()));
         Ok(Self {
             direction,
@@ -246,12 +293,17 @@ impl Sharing {
         // since.
         if self.record.is_none() && record.follows_destroy {
             let known: BTreeSet<String> = record.list_facts().map(Fact::format_key).collect();
-            let own = journal.history().list_shared_facts(&world.cluster);
+            let mut own = journal.history().list_shared_facts(&world.cluster);
+            // A request names its cluster itself.
+            own.retain(|fact| !matches!(fact, Fact::Request(_)));
             imported
                 .extend(own.iter().filter(|fact| !known.contains(&fact.format_key())).map(Fact::to_empty));
         }
         let has_imported = local::import_facts(world, journal, imported)?
             | local::add_former_machines(world, journal.history(), &record)?;
+        if let Some(before) = &self.record {
+            local::repeat_unpublished_requests(journal, before)?;
+        }
         if self.direction == Direction::Both {
             record.revise(record.list_differences(local::collect_facts(world, journal.history())?));
         }

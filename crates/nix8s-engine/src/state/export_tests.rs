@@ -26,7 +26,6 @@ use super::export;
 use super::export::Exporter;
 use super::lock::Holder;
 use super::marker;
-use super::marker::RemovalMode;
 use super::memory::Memory;
 use crate::port::Store;
 use crate::state::journal::Journal;
@@ -169,19 +168,19 @@ async fn delete_is_recorded_once_and_undelete_withdraws_it() {
     let fakes = Fakes::new();
     let (store, cluster) = (&*fakes.store, cluster(Distribution::K3s, &["w1"]));
     let mut journal = journal(&fakes);
-    marker::mark_for_removal(store, &name("w1"), RemovalMode::InOrder).unwrap();
+    store.write("nodes/w1/DELETE", b"").unwrap();
     for _ in 0..3 {
         marker::record_markers(store, &cluster, &mut journal).unwrap();
     }
     assert_eq!(recorded(&fakes), [What::MarkedDelete { machine: name("w1"), lost: false, replace: false }]);
-    marker::mark_for_removal(store, &name("w1"), RemovalMode::Lost).unwrap();
+    store.write("nodes/w1/DELETE", br#"{"lost":true}"#).unwrap();
     marker::record_markers(store, &cluster, &mut journal).unwrap();
-    assert!(journal.history().machines[&name("w1")].lost);
-    marker::withdraw_removal(store, &name("w1")).unwrap();
+    assert!(journal.history().machines[&name("w1")].is_declared_lost());
+    store.write("nodes/w1/UNDELETE", b"").unwrap();
     for _ in 0..3 {
         marker::record_markers(store, &cluster, &mut journal).unwrap();
     }
-    assert!(!journal.history().machines[&name("w1")].delete);
+    assert!(!journal.history().machines[&name("w1")].is_leaving());
     assert_eq!(recorded(&fakes).len(), 3);
     assert_eq!(store.list("nodes").unwrap(), Vec::<String>::new());
 }
@@ -196,20 +195,19 @@ async fn an_empty_delete_file_is_a_delete_that_asserts_no_loss() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_tombstone_keeps_its_marker_until_the_member_leaves_the_configuration() {
+async fn a_marker_does_not_remove_a_machine_a_second_time() {
     let fakes = Fakes::new();
     let (store, with) = (&*fakes.store, cluster(Distribution::K3s, &["w1"]));
     let mut journal = journal(&fakes);
-    marker::mark_for_removal(store, &name("w1"), RemovalMode::InOrder).unwrap();
+    store.write("nodes/w1/DELETE", b"").unwrap();
     marker::record_markers(store, &with, &mut journal).unwrap();
     let effect = nix8s_core::state::effect::Effect::Forget { machine: name("w1"), tombstone: true };
     journal.record([What::Done { effect, took_ms: 0, note: None }]).unwrap();
     marker::record_markers(store, &with, &mut journal).unwrap();
     assert!(journal.history().machines[&name("w1")].removed);
-    assert!(text(store, "nodes/w1/DELETE").is_some());
     journal.record([What::Undeleted { machine: name("w1") }]).unwrap();
-    marker::record_markers(store, &cluster(Distribution::K3s, &[]), &mut journal).unwrap();
-    assert_eq!(text(store, "nodes/w1/DELETE"), None, "else it would be removed again when it comes back");
+    marker::record_markers(store, &with, &mut journal).unwrap();
+    assert!(!journal.history().machines[&name("w1")].is_leaving());
 }
 
 #[tokio::test(start_paused = true)]
@@ -217,14 +215,17 @@ async fn a_replaced_machine_leaves_no_tombstone() {
     let fakes = Fakes::new();
     let (store, with) = (&*fakes.store, cluster(Distribution::K3s, &["w1"]));
     let mut journal = journal(&fakes);
-    marker::mark_for_removal(store, &name("w1"), RemovalMode::Replaced).unwrap();
+    store.write("nodes/w1/DELETE", br#"{"lost":true,"replace":true}"#).unwrap();
     marker::record_markers(store, &with, &mut journal).unwrap();
-    assert!(journal.history().machines[&name("w1")].lost);
+    assert!(journal.history().machines[&name("w1")].is_declared_lost());
     let effect = nix8s_core::state::effect::Effect::Forget { machine: name("w1"), tombstone: true };
     journal.record([What::Done { effect, took_ms: 0, note: None }]).unwrap();
     marker::record_markers(store, &with, &mut journal).unwrap();
     let history = &journal.history().machines[&name("w1")];
-    assert!(!history.removed && !history.delete && !history.lost, "another machine may join at once");
+    assert!(
+        !history.removed && !history.is_leaving() && !history.is_declared_lost(),
+        "another machine may join at once"
+    );
     assert_eq!(text(store, "nodes/w1/DELETE"), None);
 }
 
@@ -254,17 +255,22 @@ async fn requests_are_recorded_once_and_in_order_even_after_a_kill() {
     let (store, cluster) = (&*fakes.store, cluster(Distribution::K3s, &["w1"]));
     let machine = || name("w1");
     let erase = |scope| What::Reinstall { machine: machine(), scope };
-    marker::record_request(store, "2", &[erase(None)]).unwrap();
-    marker::record_request(store, "1", &[erase(Some(EraseScope::All)), What::Retry { machine: machine() }])
-        .unwrap();
+    // Earlier releases wrote no author.
+    store.write("asked/2.json", &serde_json::to_vec(&[erase(None)]).unwrap()).unwrap();
+    marker::record_request(
+        store,
+        "1",
+        "user",
+        &[erase(Some(EraseScope::All)), What::Retry { machine: machine() }],
+    )
+    .unwrap();
     let mut journal = journal(&fakes);
-    let pending = marker::read_pending_events(store, &cluster, journal.history()).unwrap();
-    assert_eq!(pending, [erase(Some(EraseScope::All)), What::Retry { machine: machine() }, erase(None)]);
+    let pending = [erase(Some(EraseScope::All)), What::Retry { machine: machine() }, erase(None)];
     // Killed after the events were recorded, before the files were removed: they are recorded again.
-    journal.record(pending).unwrap();
+    journal.record(pending.clone()).unwrap();
     marker::record_markers(store, &cluster, &mut journal).unwrap();
-    assert_eq!(recorded(&fakes).len(), 6);
-    assert_eq!(journal.history().machines[&machine()].reinstall, None);
+    assert_eq!(recorded(&fakes)[3..], pending);
+    assert_eq!(journal.history().machines[&machine()].find_requested_erasure(), None);
     marker::record_markers(store, &cluster, &mut journal).unwrap();
     assert_eq!(recorded(&fakes).len(), 6);
     assert_eq!(store.list("asked").unwrap(), Vec::<String>::new());
@@ -274,8 +280,8 @@ async fn requests_are_recorded_once_and_in_order_even_after_a_kill() {
 async fn only_requests_that_users_may_make_are_recorded() {
     let fakes = Fakes::new();
     let (store, cluster) = (&*fakes.store, cluster(Distribution::K3s, &["w1"]));
-    let forged = What::MarkedDelete { machine: name("w1"), lost: true, replace: false };
-    assert!(marker::record_request(store, "1", std::slice::from_ref(&forged)).is_err());
+    let forged = What::LeftBehind { machine: name("w1") };
+    assert!(marker::record_request(store, "1", "user", std::slice::from_ref(&forged)).is_err());
     for text in [serde_json::to_string(&[forged]).unwrap(), "x".to_owned()] {
         store.write("asked/1.json", text.as_bytes()).unwrap();
         let error = marker::record_markers(store, &cluster, &mut journal(&fakes)).unwrap_err().to_string();

@@ -13,6 +13,9 @@ use super::truncation;
 use crate::port::Clock;
 use crate::port::Store;
 
+/// The author of the requests that nix8s makes itself, such as a renewal after a restore.
+pub const OWN_AUTHOR: &str = "nix8s";
+
 /// Appends events and keeps the history.
 pub struct Journal {
     store: Arc<dyn Store>,
@@ -60,12 +63,27 @@ impl Journal {
     /// # Errors
     /// When the events could not be written. The caller must stop, because its further actions would not be recorded.
     pub fn record(&mut self, whats: impl IntoIterator<Item = What>) -> io::Result<()> {
+        self.record_as(OWN_AUTHOR, whats)
+    }
+
+    /// Like [`Self::record`], and names the author of the requests among the events.
+    ///
+    /// # Errors
+    /// When the events could not be written.
+    pub fn record_as(&mut self, author: &str, whats: impl IntoIterator<Item = What>) -> io::Result<()> {
         let at = self.clock.now();
         let first = self.seq + 1;
         let events: Vec<Event> = whats
             .into_iter()
             .zip(first..)
-            .map(|(what, seq)| Event { v: EVENT_VERSION, seq, at, run: self.run.clone(), what })
+            .map(|(what, seq)| Event {
+                v: EVENT_VERSION,
+                seq,
+                at,
+                run: self.run.clone(),
+                author: what.has_author().then(|| author.to_owned()),
+                what,
+            })
             .collect();
         if events.is_empty() {
             return Ok(());

@@ -125,6 +125,7 @@ mod tests {
                 seq,
                 at: Timestamp::UNIX_EPOCH,
                 run: "r".to_owned(),
+                author: None,
                 what: What::RunStarted { command },
             }
         };

@@ -29,6 +29,7 @@ use nix8s_core::state::effect::EffectKind;
 use nix8s_core::state::effect::FailureClass;
 use nix8s_core::state::effect::Stage;
 use nix8s_core::state::event::Event;
+use nix8s_core::state::event::What;
 use nix8s_core::state::history::History;
 use nix8s_core::state::history::MachineHistory;
 use nix8s_core::state::history::ScriptDone;
@@ -36,6 +37,7 @@ use nix8s_core::state::history::ScriptHistory;
 use nix8s_core::state::observed::Cordon;
 use nix8s_core::state::observed::EtcdData;
 use nix8s_core::state::observed::Observed;
+use nix8s_core::state::request::Request;
 use schemars::JsonSchema;
 use serde::Deserialize;
 use serde::Serialize;
@@ -43,6 +45,7 @@ use serde::Serialize;
 use super::layout;
 use super::reconciler_status::ReconcilerStatus;
 use super::reconciler_status::read_statuses;
+use super::snapshot;
 use super::truncation;
 use crate::port::Store;
 use crate::port::StoreLocation;
@@ -73,6 +76,9 @@ pub struct Overview {
     pub waits: Vec<Wait>,
     /// Every machine that is configured or in the history.
     pub machines: BTreeMap<MachineName, MachineOverview>,
+    /// The open requests of all computers.
+    #[serde(default)]
+    pub requests: Vec<Request>,
     /// Users' scripts that ran.
     #[serde(default)]
     pub scripts: Vec<ScriptOverview>,
@@ -218,8 +224,12 @@ pub fn read(store: &dyn Store) -> io::Result<Option<Overview>> {
         store.warn(format!("{} cannot be parsed: `nix8s apply` rewrites the file", path.display()));
         return Ok(None);
     };
-    for event in &read_events_since(store, overview.place)? {
-        overview.apply_event(event);
+    let events = read_events_since(store, overview.place)?;
+    events.iter().for_each(|event| overview.apply_event(event));
+    // Reading the history takes longer, and most events cannot change the requests.
+    let may_open = |event: &Event| event.what.has_author() || matches!(event.what, What::Imported { .. });
+    if events.iter().any(|event| may_open(event) || !overview.requests.is_empty()) {
+        overview.set_requests(snapshot::read_history(store)?.history.list_open_requests().cloned().collect());
     }
     overview.reconcilers = read_statuses(store)?;
     overview.health = store.read(layout::HEALTH)?.and_then(|bytes| serde_json::from_slice(&bytes).ok());
@@ -320,7 +330,7 @@ fn build_overview(
         let machine = MachineOverview {
             role,
             joined_as: joined_as.filter(|is| role.is_some_and(|role| role != *is)),
-            leaves: history.is_some_and(|history| history.delete),
+            leaves: history.is_some_and(|history| history.is_leaving()),
             cordoned: node.is_some_and(|node| node.cordon != Cordon::None),
             stage,
             since: was.map_or(plan.at, |was| was.since),
@@ -356,6 +366,7 @@ fn build_overview(
         steps: plan.steps.len(),
         waits: plan.waits.clone(),
         machines: machines.collect(),
+        requests: seen.history.list_open_requests().cloned().collect(),
         scripts: summarize_scripts(cluster, &seen.history),
         reconcilers: Vec::new(),
         backup: None,

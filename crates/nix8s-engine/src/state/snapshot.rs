@@ -18,7 +18,7 @@ use crate::port::StoreLocation;
 
 /// The version of the snapshot's content. It is raised whenever [`History`] changes, or the way in which events
 /// change it: older snapshots are then ignored and created again.
-const VERSION: u32 = 9;
+const VERSION: u32 = 10;
 
 /// A snapshot is renewed after this many further events: reading them takes a few milliseconds.
 const EVENTS_AFTER_MAX: u64 = 1000;
@@ -56,7 +56,14 @@ pub fn read_history(store: &dyn Store) -> io::Result<LoadedHistory> {
         let orders = truncation::build_withdrawal_events(store, &read.history)?;
         truncation::warn_about_truncation(store, known, read.end, &orders);
         for (what, seq) in orders.iter().cloned().zip(read.end.seq + 1..) {
-            let event = Event { v: EVENT_VERSION, seq, at: Timestamp::UNIX_EPOCH, run: String::new(), what };
+            let event = Event {
+                v: EVENT_VERSION,
+                seq,
+                at: Timestamp::UNIX_EPOCH,
+                run: String::new(),
+                author: None,
+                what,
+            };
             read.history.apply(&event);
         }
         read.cut = Some(orders);
@@ -122,7 +129,7 @@ mod tests {
     fn a_change_of_the_history_needs_another_version() {
         let events: Vec<Event> = SAMPLE.lines().map(|line| serde_json::from_str(line).unwrap()).collect();
         let history = serde_json::to_vec(&History::from_events(&events)).unwrap();
-        let known = (9, "b88ccce22b9f5cb2");
+        let known = (10, "6d17fca39dd9a13c");
         assert_eq!(
             (VERSION, digest::short_sha256(&history).as_str()),
             known,

@@ -45,7 +45,7 @@ fn planner(base: &TempDir, kind: StateKind) -> StateDir {
 }
 
 fn event(seq: u64, what: What) -> Event {
-    Event { v: EVENT_VERSION, seq, at: Timestamp::UNIX_EPOCH, run: "r".to_owned(), what }
+    Event { v: EVENT_VERSION, seq, at: Timestamp::UNIX_EPOCH, run: "r".to_owned(), author: None, what }
 }
 
 fn events(first: u64, count: u64) -> Vec<Event> {
@@ -133,15 +133,15 @@ fn a_shortened_log_is_reported_once_and_repeats_no_request() {
     store.write(&layout::delete_marker_path(&leaves), b"{}").unwrap();
     let place = |seq: u64| format!("{{\"schema\":1,\"place\":{{\"offset\":9999,\"seq\":{seq}}},\"kept\":1}}");
     store.write(layout::OVERVIEW, place(3).as_bytes()).unwrap();
-    assert_eq!(journal(&store).history().machines[&again].reinstall, Some(EraseScope::System));
+    assert_eq!(journal(&store).history().machines[&again].find_requested_erasure(), Some(EraseScope::System));
     assert!(store.take_warnings().is_empty(), "nothing is missing");
 
     store.write(layout::OVERVIEW, place(90).as_bytes()).unwrap();
     for history in [snapshot::read_history(&*store).unwrap().history, journal(&store).history().clone()] {
         let machines = &history.machines;
-        assert_eq!(machines[&again].reinstall, None);
-        assert!(machines[&leaves].delete, "its marker is there");
-        assert!(!machines[&stays].delete, "its marker was taken away: it was asked back");
+        assert_eq!(machines[&again].find_requested_erasure(), None);
+        assert!(machines[&leaves].is_leaving(), "its marker is there");
+        assert!(!machines[&stays].is_leaving(), "its marker was taken away: it was asked back");
     }
     let warnings = store.take_warnings();
     let [warning] = warnings.as_slice() else { panic!("{warnings:?}") };
@@ -149,7 +149,7 @@ fn a_shortened_log_is_reported_once_and_repeats_no_request() {
     assert!(warning.contains("`nix8s node reinstall m1`, `nix8s node delete m3`"), "{warning}");
     // The log is repaired: new requests count.
     journal(&store).record([asked]).unwrap();
-    assert_eq!(journal(&store).history().machines[&again].reinstall, Some(EraseScope::System));
+    assert_eq!(journal(&store).history().machines[&again].find_requested_erasure(), Some(EraseScope::System));
     assert!(store.take_warnings().is_empty());
     let kept = String::from_utf8(store.read(layout::OVERVIEW).unwrap().unwrap()).unwrap();
     assert!(kept.contains("\"kept\":1"), "{kept}");

@@ -7,6 +7,7 @@ use std::io;
 
 use nix8s_core::state::event::What;
 use nix8s_core::state::history::History;
+use nix8s_core::state::request::RequestKind;
 use serde::Deserialize;
 
 use super::layout;
@@ -28,18 +29,19 @@ pub fn read_known_event_count(store: &dyn Store) -> u64 {
     FILES_WITH_LOG_POSITION.iter().find_map(place).map_or(0, |placed| placed.place.seq)
 }
 
-/// Events that withdraw all requests. A removal is still wanted as long as its marker exists.
+/// Events that withdraw the destructive requests of this computer. A removal is still wanted as long as its marker exists.
 ///
 /// # Errors
 /// When the state directory cannot be read.
 pub fn build_withdrawal_events(store: &dyn Store, history: &History) -> io::Result<Vec<What>> {
     let mut taken_back = Vec::new();
-    for (machine, known) in &history.machines {
-        if known.reinstall.is_some() {
-            taken_back.push(What::Reinstall { machine: machine.clone(), scope: None });
-        }
-        if known.delete && !known.removed && !store.exists(&layout::delete_marker_path(machine))? {
-            taken_back.push(What::Undeleted { machine: machine.clone() });
+    for request in history.list_open_requests().filter(|request| request.is_local || request.author.is_none())
+    {
+        let (machine, kind) = (&request.subject.machine, request.work.kind());
+        let stays = kind == RequestKind::Remove
+            && (history.is_removed(machine) || store.exists(&layout::delete_marker_path(machine))?);
+        if kind.row().is_destructive && !stays {
+            taken_back.push(What::for_cancellation(machine.clone(), kind));
         }
     }
     Ok(taken_back)

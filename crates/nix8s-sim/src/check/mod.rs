@@ -177,11 +177,11 @@ impl World {
     /// Tells the checks what the user has requested with earlier commands: removals, lost machines and retries.
     pub fn learn_requests(&mut self, history: &History) {
         for (name, known) in &history.machines {
-            self.check.lost.extend((known.lost || known.left_behind).then(|| name.clone()));
-            self.check
-                .leaving
-                .extend(((known.delete && !known.replace) || known.removed).then(|| name.clone()));
-            if (known.lost || known.left_behind)
+            self.check.lost.extend((known.is_declared_lost() || known.left_behind).then(|| name.clone()));
+            self.check.leaving.extend(
+                ((known.is_leaving() && !known.is_being_replaced()) || known.removed).then(|| name.clone()),
+            );
+            if (known.is_declared_lost() || known.left_behind)
                 && let Some(host) = self.host_mut(name)
             {
                 host.kube.is_given_up = true;
@@ -190,8 +190,10 @@ impl World {
                 self.clear_failures(name);
             }
             self.check.trouble.extend(
-                (!known.failures.is_empty() || known.reinstall.is_some() || known.replace)
-                    .then(|| (name.clone(), self.now)),
+                (!known.failures.is_empty()
+                    || known.find_requested_erasure().is_some()
+                    || known.is_being_replaced())
+                .then(|| (name.clone(), self.now)),
             );
         }
     }

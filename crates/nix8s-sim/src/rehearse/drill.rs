@@ -10,6 +10,7 @@ use nix8s_core::model::Role;
 use nix8s_core::model::approval::Approval;
 use nix8s_core::model::approval::Risk;
 use nix8s_core::state::effect::ResolvedBy;
+use nix8s_core::state::event::What;
 use nix8s_core::state::observed::CopyState;
 use nix8s_core::state::observed::ObservedMachine;
 use nix8s_engine::converge::PATIENCE;
@@ -22,7 +23,6 @@ use nix8s_engine::procedure::Request;
 use nix8s_engine::procedure::Restart;
 use nix8s_engine::progress::Observer;
 use nix8s_engine::state::marker;
-use nix8s_engine::state::marker::RemovalMode;
 use nix8s_engine::state::memory::Memory;
 use nix8s_engine::stop::Stop;
 
@@ -184,7 +184,8 @@ impl User<'_> {
                         alter::install_by_hand(world, name);
                     }
                 });
-                marker::mark_for_removal(&*self.store, name, RemovalMode::Replaced)
+                let replace = What::MarkedDelete { machine: name.clone(), lost: true, replace: true };
+                marker::record_request(&*self.store, name.as_str(), "the drill", &[replace])
                     .map_err(|error| error.to_string())
             }
             Task::Recover(lost) => {

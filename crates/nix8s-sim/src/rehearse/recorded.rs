@@ -215,10 +215,10 @@ impl WorldBuilder<'_> {
         let digest = membership::render_membership(self.cluster, None).digest;
         host.membership = Some(digest);
         host.health = Health { well: host.is_healthy(self.world.now), since: self.world.now - SETTLED };
-        if history.delete {
+        if history.is_leaving() {
             self.world.check.leaving.insert(name.clone());
         }
-        if history.lost {
+        if history.is_declared_lost() {
             self.world.check.lost.insert(name.clone());
         }
         self.translate_history(name, recorded, &kind);

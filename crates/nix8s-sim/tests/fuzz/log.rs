@@ -25,6 +25,7 @@ pub fn events(random: &mut Random) -> Vec<Event> {
         seq,
         at: jiff::Timestamp::from_second(1_767_600_000 + seq as i64).unwrap(),
         run: "0123456789abcdef".to_owned(),
+        author: None,
         what,
     };
     whats.map(event).collect()
@@ -114,7 +115,7 @@ fn goes_on(bytes: &[u8], events: &[Event]) {
     let memory = Memory::from_log_and_files(bytes.to_vec(), Default::default()).unwrap();
     let seq = events.len() as u64 + 1;
     let at = jiff::Timestamp::UNIX_EPOCH;
-    let next = Event { v: EVENT_VERSION, seq, at, run: "next".to_owned(), what: What::ApiBack };
+    let next = Event { v: EVENT_VERSION, seq, at, run: "next".to_owned(), author: None, what: What::ApiBack };
     memory.append(std::slice::from_ref(&next)).unwrap();
     let read = memory.read_events().unwrap();
     assert_eq!((&read[..events.len()], read.last()), (events, Some(&next)));

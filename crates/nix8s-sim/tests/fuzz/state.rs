@@ -72,7 +72,7 @@ impl Target for State {
         // The snapshot is a cache: whatever it contains, the history can be read.
         let history: History = snapshot::read_history(&store).unwrap().history;
         drop(overview::read(&store));
-        drop(marker::read_pending_events(&store, &self.cluster, &history));
+        drop(marker::add_pending_requests(&store, &self.cluster, &history));
         // An unreadable export is ignored.
         drop(export::read_former_machines(&store, &self.cluster).unwrap());
     }

@@ -55,7 +55,9 @@ fn find_shared_machine<'a>(
 ) -> Option<(&'a Machine, MachineName)> {
     let history = state_dir::read_history(&other.state).ok()?;
     let members = history.machines.iter().filter(|(_, history)| {
-        !history.removed && !history.lost && (history.joined.is_some() || history.provisioned.is_some())
+        !history.removed
+            && !history.is_declared_lost()
+            && (history.joined.is_some() || history.provisioned.is_some())
     });
     members.into_iter().find_map(|(name, _)| {
         let known = export::read_machine_record(&*other.state, name).ok()?.machine?;

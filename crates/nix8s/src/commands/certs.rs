@@ -6,7 +6,8 @@ use clap_complete::engine::ArgValueCandidates;
 use jiff::Timestamp;
 use nix8s_core::model::Role;
 use nix8s_core::secret::authority::certificate::RENEWAL_MARGIN;
-use nix8s_core::state::event::What;
+use nix8s_core::state::request::RequestKind;
+use nix8s_core::state::request::Work;
 
 use crate::catch_up;
 use crate::context::Cx;
@@ -47,8 +48,17 @@ enum Verb {
     Check(ClusterArgument),
     /// Make the next `apply` renew the certificates of the control planes
     #[command(after_help = EXAMPLES)]
-    Renew(ClusterArgument),
+    Renew(RenewArgs),
     Rotate(rotate::RotateArgs),
+}
+
+#[derive(Debug, clap::Args)]
+struct RenewArgs {
+    #[command(flatten)]
+    of: ClusterArgument,
+    /// Cancel the pending renewals
+    #[arg(long)]
+    cancel: bool,
 }
 
 /// Whose certificates.
@@ -64,7 +74,12 @@ pub fn run(cx: &Cx<'_>, args: &CertsArgs) -> Result<Exit, CliError> {
     let CertsArgs { verb } = args;
     match verb {
         Verb::Check(ClusterArgument { cluster }) => check_certificates(cx, cluster.as_deref()),
-        Verb::Renew(ClusterArgument { cluster }) => request_renewal(cx, cluster.as_deref()),
+        Verb::Renew(RenewArgs { of, cancel: false }) => request_renewal(cx, of.cluster.as_deref()),
+        Verb::Renew(RenewArgs { of, cancel: true }) => requests::cancel_and_print(
+            cx,
+            &requests::list_members(cx, of.cluster.as_deref())?,
+            RequestKind::Renew,
+        ),
         Verb::Rotate(args) => rotate::run(cx, args),
     }
 }
@@ -134,12 +149,11 @@ fn request_renewal(cx: &Cx<'_>, cluster: Option<&str>) -> Result<Exit, CliError>
             .get(&found.machine)
             .is_some_and(|machine| machine.role == Some(Role::ControlPlane))
     });
-    let Some(first) = found.first() else {
+    if found.is_empty() {
         return Err(CliError::new(ErrorKind::NotKnownYet, "no control plane has been checked yet")
             .hint("Run `nix8s apply`, which reads the expiry dates from the control planes."));
-    };
-    let whats = found.iter().map(|found| What::Renew { machine: found.machine.clone() }).collect();
-    requests::submit_requests(cx, first, "certs renew", whats)?;
+    }
+    requests::open_requests(cx, &found, "certs renew", &Work::Renew)?;
     for found in &found {
         requests::print_request(cx, found, "renew", "will get new certificates during the next apply");
     }

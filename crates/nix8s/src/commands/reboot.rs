@@ -10,6 +10,8 @@ use nix8s_core::model::MachineName;
 use nix8s_core::model::approval::Task;
 use nix8s_core::state::event::What;
 use nix8s_core::state::history::History;
+use nix8s_core::state::request::RequestKind;
+use nix8s_core::state::request::Work;
 use nix8s_core::state::roster::Roster;
 use nix8s_core::value::digest;
 
@@ -22,8 +24,9 @@ use crate::context::state_dir;
 use crate::error::CliError;
 use crate::error::ErrorKind;
 use crate::error::Exit;
+use crate::operations::requests::cancel_requests;
+use crate::operations::requests::open_requests;
 use crate::operations::requests::print_request;
-use crate::operations::requests::submit_requests;
 use crate::operations::task::TaskArgs;
 use crate::operations::task::TaskRequest;
 use crate::operations::task::lock_cluster;
@@ -74,17 +77,20 @@ pub fn run(cx: &Cx<'_>, args: &RebootArgs) -> Result<Exit, CliError> {
     let locked = lock_cluster(cx, Arc::clone(&cluster), Task::Reboot)?;
     let machines = list_installed(&cluster, &locked.history, selected)?;
     let batch = digest::short_sha256(List::new(&machines).to_string().as_bytes());
-    let events: Vec<What> = machines
-        .iter()
-        .map(|name| What::Reboot { machine: name.clone(), batch: (!cancel).then(|| batch.clone()) })
-        .collect();
+    let work = Work::Reboot { batch };
+    let names: Vec<&str> = machines.iter().map(MachineName::as_str).collect();
     if *cancel {
         summary::describe_cordons(&locked.state).iter().for_each(|line| cx.out.print_message(line));
         drop(locked);
-        return record_requests(cx, &machines, events);
+        let found = catch_up::find_machines(cx, &names)?;
+        cancel_requests(cx, &found, RequestKind::Reboot)?;
+        found.iter().for_each(|found| print_request(cx, found, "kept", "will not be rebooted"));
+        return Ok(Exit::Done);
     }
     let is_left = |name: &&MachineName| {
-        locked.history.machines[*name].reboot.as_ref().is_some_and(|request| request.batch == batch)
+        locked.history.machines[*name]
+            .find_request(RequestKind::Reboot)
+            .is_some_and(|request| request.work == work)
     };
     let pending: Vec<&str> = machines.iter().filter(is_left).map(MachineName::as_str).collect();
     let left = pending.len();
@@ -96,16 +102,20 @@ pub fn run(cx: &Cx<'_>, args: &RebootArgs) -> Result<Exit, CliError> {
     }
     if *later {
         drop(locked);
+        let found = catch_up::find_machines(cx, if left == 0 { &names } else { &pending })?;
         if left == 0 {
-            return record_requests(cx, &machines, events);
+            open_requests(cx, &found, "reboot", &work)?;
         }
-        let found = catch_up::find_machines(cx, &pending)?;
         found.iter().for_each(|found| print_request(cx, found, "reboot", WILL_REBOOT));
         return Ok(Exit::Done);
     }
     locked.ensure_not_shut_down()?;
     let closing_line = format!("The reboot of {} has finished.", pluralise(machines.len(), "machine"));
-    let events = if left > 0 { Vec::new() } else { events };
+    let events = machines
+        .iter()
+        .filter(|_| left == 0)
+        .map(|name| What::for_request(name.clone(), work.clone()))
+        .collect();
     let exit = run_task(
         cx,
         &locked,
@@ -119,11 +129,9 @@ pub fn run(cx: &Cx<'_>, args: &RebootArgs) -> Result<Exit, CliError> {
         *task,
     );
     let history = state_dir::read_history(&locked.state)?;
-    let left = List::new(
-        machines
-            .iter()
-            .filter(|name| history.machines.get(*name).is_some_and(|machine| machine.reboot.is_some())),
-    );
+    let left = List::new(machines.iter().filter(|name| {
+        history.machines.get(*name).is_some_and(|machine| machine.has_request(RequestKind::Reboot))
+    }));
     if !left.is_empty() && !task.dry_run {
         cx.out.print_message(&format!("The reboot of {left} is still pending, and the next `apply` resumes it. To cancel, use `--cancel`."));
     }
@@ -146,20 +154,4 @@ fn list_installed(
         return Err(CliError::new(ErrorKind::Usage, message).hint("`nix8s status` shows the machines."));
     }
     Ok(selected)
-}
-
-fn record_requests(
-    cx: &Cx<'_>,
-    machines: &BTreeSet<MachineName>,
-    events: Vec<What>,
-) -> Result<Exit, CliError> {
-    let (kind, text) = match events.first() {
-        Some(What::Reboot { batch: Some(_), .. }) => ("reboot", WILL_REBOOT),
-        _ => ("kept", "will not be rebooted"),
-    };
-    let names: Vec<&str> = machines.iter().map(MachineName::as_str).collect();
-    let found = catch_up::find_machines(cx, &names)?;
-    submit_requests(cx, &found[0], "reboot", events)?;
-    found.iter().for_each(|found| print_request(cx, found, kind, text));
-    Ok(Exit::Done)
 }

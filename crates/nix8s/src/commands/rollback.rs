@@ -74,6 +74,7 @@ pub fn run(cx: &Cx<'_>, args: &RollbackArgs) -> Result<Exit, CliError> {
             let at =
                 read_all_events(&locked.state)?.last().map_or_else(jiff::Timestamp::now, |event| event.at);
             record_events(
+                cx,
                 &locked.state,
                 at,
                 "rollback",

@@ -142,7 +142,10 @@ impl ApprovalArgs {
         for (name, scope) in
             list_reinstall_requests(history).filter(|(name, _)| cluster.machines.contains_key(*name))
         {
-            approval.erase.entry(name.clone()).or_insert(scope);
+            if !approval.erase.contains_key(name) {
+                approval.erase.insert(name.clone(), scope);
+                approval.erase_by_request.insert(name.clone());
+            }
         }
         Ok(approval)
     }
@@ -150,7 +153,7 @@ impl ApprovalArgs {
 
 /// The machines that `node reinstall` named, with the disks that may be erased.
 pub fn list_reinstall_requests(history: &History) -> impl Iterator<Item = (&MachineName, EraseScope)> {
-    history.machines.iter().filter_map(|(name, history)| Some((name, history.reinstall?)))
+    history.machines.iter().filter_map(|(name, history)| Some((name, history.find_requested_erasure()?)))
 }
 
 /// The risks that policy forbids without a user to ask. Erasing a machine is approved by naming it, with `--erase` or

@@ -187,10 +187,11 @@ pub fn list_unusable_files<'c>(cx: &'c Cx<'_>) -> Result<&'c BTreeSet<String>, C
 /// no plan.
 fn warn_about_files(cx: &Cx<'_>, cluster: &Cluster, history: &History) -> Result<(), CliError> {
     let is_new = |machine: &&Arc<Machine>| {
-        history
-            .machines
-            .get(&machine.name)
-            .is_none_or(|known| known.provisioned.is_none() || known.reinstall.is_some() || known.replace)
+        history.machines.get(&machine.name).is_none_or(|known| {
+            known.provisioned.is_none()
+                || known.find_requested_erasure().is_some()
+                || known.is_being_replaced()
+        })
     };
     let passphrases =
         BTreeSet::from_iter(cluster.machines.values().filter(is_new).flat_map(|machine| &machine.disk_key));

@@ -19,6 +19,7 @@ use nix8s_core::planner::plan::Wait;
 use nix8s_core::state::effect::Stage;
 use nix8s_core::state::event::Event;
 use nix8s_core::state::observed::EtcdData;
+use nix8s_core::state::request::Request;
 use nix8s_core::tool::on_node::discover::Discovered;
 use nix8s_engine::state::overview::ErrorOverview;
 use nix8s_engine::state::overview::HeldOverview;
@@ -80,6 +81,8 @@ pub struct NodeShowOutput<'a> {
     pub action: Option<Action>,
     /// The disks that a pending `node reinstall` may erase.
     pub reinstall: Option<EraseScope>,
+    /// The open requests of all computers.
+    pub requests: Vec<&'a Request>,
     pub waits: Vec<&'a Wait>,
     /// The newest events.
     pub events: &'a [Event],

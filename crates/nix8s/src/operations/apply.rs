@@ -36,6 +36,7 @@ use crate::error::ErrorKind;
 use crate::error::Exit;
 use crate::operations::saved_plan::explain_outdated_plan;
 use crate::output::Format;
+use crate::report::requests::describe_requests;
 use crate::report::screen::Screen;
 use crate::report::screen::ScreenObserver;
 use crate::report::summary;
@@ -140,6 +141,11 @@ pub fn converge_cluster(
             health: health.as_ref(),
         };
         summary::print_summary(cx.out, &run);
+        if report.ending == Ending::Converged {
+            for line in describe_requests(state_dir::read_history(state)?.list_open_requests()) {
+                cx.out.print_message(&format!("Still requested for {line}"));
+            }
+        }
         if report.ending == Ending::Converged
             && task.is_none()
             && state_dir::read_history(state)?.hold.is_none()

@@ -14,6 +14,7 @@ use nix8s_core::model::phase_name;
 use nix8s_core::planner::saved_plan::SavedCluster;
 use nix8s_engine::ending::Ending;
 use nix8s_engine::state::dir::StateDir;
+use nix8s_engine::state::marker;
 
 use crate::catch_up;
 use crate::context::Cx;
@@ -171,7 +172,9 @@ impl Job {
         }
         let state = state_dir::open_locked(cx, &cluster.name, "apply")?;
         catch_up::prepare_run(cx, &cluster, &state)?;
-        let history = state_dir::read_history(&state)?;
+        // A request that was made during an earlier run may contain an approval.
+        let history = marker::add_pending_requests(&*state, &cluster, &state_dir::read_history(&state)?)
+            .map_err(|error| state_dir::explain_io_error(&state, error))?;
         own_authority::ensure_authority_is_usable(cx, &cluster, &history)?;
         systems::prepare_systems(cx, &cluster, &state)?;
         let denied = match asked {

@@ -4,11 +4,12 @@ use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
 use std::time::Duration;
 
-use nix8s_core::health::Health;
+use futures_util::future::join;
 use nix8s_core::model::ClusterName;
 use nix8s_core::model::MachineName;
 use nix8s_core::value::size::parse_duration;
 use nix8s_engine::health::check_health;
+use nix8s_engine::sharing::fetch_open_requests;
 use nix8s_engine::state::overview::Overview;
 
 use crate::cluster::ClusterReader;
@@ -54,19 +55,19 @@ impl<'a> HealthAsker<'a> {
         Self { cx, args, readers: BTreeMap::new() }
     }
 
-    /// Puts the current health into each overview. With `only`, the other workers are not asked.
+    /// Puts the current health and requests into each overview. With `only`, the other workers are not asked.
     pub fn update_overviews(&mut self, overviews: &mut [Overview], only: Option<&MachineName>) -> NotAsked {
         let mut not_asked = NotAsked::new();
         for overview in overviews {
-            match self.ask_cluster(&overview.cluster, only) {
-                Ok(health) => overview.health = Some(health),
-                Err(why) => drop(not_asked.insert(overview.cluster.clone(), why)),
+            if let Err(why) = self.ask_cluster(overview, only) {
+                not_asked.insert(overview.cluster.clone(), why);
             }
         }
         not_asked
     }
 
-    fn ask_cluster(&mut self, name: &ClusterName, only: Option<&MachineName>) -> Result<Health, String> {
+    fn ask_cluster(&mut self, overview: &mut Overview, only: Option<&MachineName>) -> Result<(), String> {
+        let name = &overview.cluster;
         if self.args.offline {
             return Err("--offline was given".to_owned());
         }
@@ -75,9 +76,21 @@ impl<'a> HealthAsker<'a> {
             Entry::Vacant(entry) => entry.insert(open_reader(self.cx, name)?),
         };
         let patience = self.args.timeout - MARGIN;
-        reader
-            .read(async |world, history| check_health(world, history, patience, only).await)
-            .map_err(|error| error.to_string())
+        let (health, requests) = reader
+            .read(async |world, history| {
+                join(check_health(world, history, patience, only), fetch_open_requests(world, patience)).await
+            })
+            .map_err(|error| error.to_string())?;
+        overview.health = Some(health);
+        match requests {
+            Ok(requests) => overview.set_requests(requests),
+            Err(error) => {
+                self.cx
+                    .out
+                    .print_warning(&format!("could not read the requests of other computers: {error}"));
+            }
+        }
+        Ok(())
     }
 }
 

@@ -50,6 +50,7 @@ use crate::output::Detail;
 use crate::output::escape_controls;
 use crate::report::names::pluralise;
 use crate::report::phases::ActivityLines;
+use crate::report::requests::describe_requests;
 use crate::report::view::View;
 use crate::report::words;
 
@@ -249,6 +250,7 @@ fn plan_cluster(
                 cx.out.print_message(&line);
             }
         };
+        let shows_requests = !matches!(mode, Mode::Assume(_)) && cx.out.detail != Detail::Quiet;
         let asks_machines = !matches!(mode, Mode::Recall(_)) && !cx.global.simulate;
         let seen = if let Mode::Recall(last) = mode {
             let (seen, warnings) = recall_last_observation(world, journal.history(), *last).await;
@@ -257,6 +259,9 @@ fn plan_cluster(
         } else {
             observe(world, &mut journal, &mut sharing, &mut hear).await.map_err(unreadable)?
         };
+        for line in describe_requests(seen.history.list_open_requests().filter(|_| shows_requests)) {
+            cx.out.print_message(&format!("Requested for {line}"));
+        }
         let now = ports.clock.now();
         // The plan also shows the steps that exceed the policy's limit on affected machines, because the user has to decide on
         // them.

@@ -130,7 +130,7 @@ pub fn run_task(
             "With `--yes`, nix8s applies the plan without asking.",
         )?;
     }
-    record_events(state, planned.plan.at, task.as_str(), events)?;
+    record_events(cx, state, planned.plan.at, task.as_str(), events)?;
     let mut run = RunApproval { asked, ..RunApproval::for_confirmed_risk(approval, Risk::Interrupts) };
     run.limit_to(planned.view(cluster));
     let report = converge_cluster(cx, cluster, state, run)?;

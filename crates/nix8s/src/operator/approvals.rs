@@ -66,7 +66,7 @@ pub fn request_retry(
         // Machines that are leaving are no longer configured.
         let all = cluster.machines.keys().chain(history.machines.keys()).collect::<BTreeSet<_>>();
         let all: Vec<What> = all.into_iter().map(|name| What::Retry { machine: name.clone() }).collect();
-        marker::record_request(state, RETRIED, &all)?;
+        marker::record_request(state, RETRIED, "an annotation", &all)?;
         state.write(RETRIED, value)
     };
     ask().map_err(|error| state_dir::explain_io_error(state, error))

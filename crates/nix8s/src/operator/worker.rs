@@ -24,6 +24,7 @@ use nix8s_core::operator::Metadata;
 use nix8s_core::operator::advice;
 use nix8s_core::operator::annotation;
 use nix8s_core::secret::Secret;
+use nix8s_core::state::event::What;
 use nix8s_core::value::redacted::Redacted;
 use nix8s_engine::converge;
 use nix8s_engine::converge::LoopEnd;
@@ -39,7 +40,6 @@ use nix8s_engine::progress::Progress;
 use nix8s_engine::state::dir::StateDir;
 use nix8s_engine::state::layout;
 use nix8s_engine::state::marker;
-use nix8s_engine::state::marker::RemovalMode;
 use nix8s_engine::state::overview;
 use nix8s_engine::stop::Level;
 use nix8s_engine::stop::Stop;
@@ -197,8 +197,13 @@ impl Worker {
             let annotations =
                 approvals::list_unused_approvals(&state, &history, &order.metadata().annotations)?;
             for name in annotation::list_lost_machines(&annotations) {
-                if history.machines.get(&name).is_some_and(|history| !history.lost && !history.removed) {
-                    marker::mark_for_removal(&*state, &name, RemovalMode::Lost)
+                if history
+                    .machines
+                    .get(&name)
+                    .is_some_and(|history| !history.is_declared_lost() && !history.removed)
+                {
+                    let lost = What::MarkedDelete { machine: name.clone(), lost: true, replace: false };
+                    marker::record_request(&*state, &format!("lost-{name}"), "an annotation", &[lost])
                         .map_err(|error| state_dir::explain_io_error(&state, error))?;
                 }
             }

@@ -17,7 +17,9 @@ use crate::report::words;
 /// One event as a line: its time, subject and result.
 pub fn render_line(event: &Event, paint: Paint) -> String {
     let at = event.at.to_zoned(TimeZone::UTC).strftime("%Y-%m-%d %H:%M:%S").to_string();
-    format!("{} {}", paint.dim(at), describe_event(&event.what, paint))
+    let author =
+        event.author.as_ref().map(|author| format!(" (by {})", escape_controls(author))).unwrap_or_default();
+    format!("{} {}{author}", paint.dim(at), describe_event(&event.what, paint))
 }
 
 /// The machine that an event is about, if it is about one.
@@ -54,6 +56,8 @@ pub fn find_machine(what: &What) -> Option<&MachineName> {
         | What::Rebuild { machine, .. }
         | What::Reboot { machine, .. }
         | What::Renew { machine }
+        | What::RequestCancelled { machine, .. }
+        | What::RequestVoid { machine, .. }
         | What::Reinstall { machine, .. } => Some(machine),
     }
 }
@@ -146,6 +150,12 @@ fn describe_event(what: &What, paint: Paint) -> String {
         What::HoldEnded => format!("{} the configured systems apply again", paint.cyan("released")),
         What::Renew { machine } => saw("request ", machine, "renew its certificates"),
         What::Reinstall { machine, scope: None } => saw("request ", machine, "cancel the reinstallation"),
+        What::RequestCancelled { machine, kind } => {
+            saw("request ", machine, &format!("cancel the {}", kind.row().noun))
+        }
+        What::RequestVoid { machine, kind, reason, .. } => {
+            saw("request ", machine, &format!("the {} is void, because {reason}", kind.row().noun))
+        }
         What::BackupFound { name } => {
             format!("{} the backup {}", paint.cyan("found   "), escape_controls(name))
         }

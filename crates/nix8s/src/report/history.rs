@@ -307,6 +307,12 @@ impl Run {
             What::Reinstall { scope: None, .. } => {
                 self.add_mark(event, "requested: cancel the reinstallation", News::Good);
             }
+            What::RequestCancelled { kind, .. } => {
+                self.add_mark(event, format!("requested: cancel the {}", kind.row().noun), News::Good);
+            }
+            What::RequestVoid { kind, reason, .. } => {
+                self.add_mark(event, format!("the {} is void, because {reason}", kind.row().noun), News::Bad);
+            }
             What::Migrated { from, .. } => {
                 self.add_mark(event, format!("taken over from the state in {from}"), News::Good);
             }

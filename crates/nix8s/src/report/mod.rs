@@ -28,6 +28,7 @@ pub mod phases;
 pub mod plan;
 pub mod plans;
 pub mod rehearsal;
+pub mod requests;
 #[cfg(test)]
 pub mod sample;
 pub mod screen;

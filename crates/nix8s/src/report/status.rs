@@ -13,6 +13,7 @@ use nix8s_core::model::List;
 use nix8s_core::model::MachineName;
 use nix8s_core::model::Role;
 use nix8s_core::model::end_of_support::Release;
+use nix8s_core::planner::plan::ReasonKind;
 use nix8s_core::planner::plan::Wait;
 use nix8s_core::state::effect::Cause;
 use nix8s_core::state::effect::FailureClass;
@@ -31,6 +32,7 @@ use crate::report::health;
 use crate::report::names::compare_naturally;
 use crate::report::names::format_thousands;
 use crate::report::names::pluralise;
+use crate::report::requests::describe_requests;
 use crate::report::table;
 use crate::report::table::Cell;
 use crate::report::waits;
@@ -90,6 +92,7 @@ pub fn render(overview: &Overview, now: Option<Timestamp>, detail: Detail, paint
         let _ = writeln!(out, "\n  {}", kept.join("\n  "));
     }
     for (head, lines) in [
+        ("requests", describe_requests(&overview.requests)),
         ("scripts", format_scripts(&overview.scripts, overview.at, paint)),
         ("reconcilers", format_reconcilers(&overview.reconcilers, overview.at, paint)),
     ] {
@@ -122,7 +125,10 @@ pub fn list_current_waits(overview: &Overview) -> Vec<Wait> {
             _ => false,
         })
     };
-    overview.waits.iter().filter(|wait| !is_covered(wait)).cloned().collect()
+    // The list of requests has these already.
+    let is_request =
+        |wait: &Wait| matches!(wait.kind, ReasonKind::RebootIsRequested | ReasonKind::RequestIsFromElsewhere);
+    overview.waits.iter().filter(|wait| !is_covered(wait) && !is_request(wait)).cloned().collect()
 }
 
 /// When the health was checked, or else when the cluster was last observed.

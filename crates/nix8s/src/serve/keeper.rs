@@ -17,8 +17,6 @@ use nix8s_core::model::Fleet;
 use nix8s_core::model::MachineName;
 use nix8s_core::model::Policy;
 use nix8s_core::model::approval::Approval;
-use nix8s_core::state::event::EVENT_VERSION;
-use nix8s_core::state::event::Event;
 use nix8s_engine::converge::LoopEnd;
 use nix8s_engine::converge::keep_converged;
 use nix8s_engine::port::Store as _;
@@ -230,18 +228,9 @@ impl Keeper<'_> {
         stop: &mut Stop,
     ) -> Result<LoopEnd, CliError> {
         let none = ApprovalArgs::default();
-        let mut history = state_dir::read_history(state)?;
         // A pending request may contain an approval. The request is only recorded with the first observation.
-        let pending = marker::read_pending_events(&**state, cluster, &history);
-        for what in pending.map_err(|error| state_dir::explain_io_error(state, error))? {
-            history.apply(&Event {
-                v: EVENT_VERSION,
-                at: Timestamp::now(),
-                seq: 0,
-                run: String::new(),
-                what,
-            });
-        }
+        let history = marker::add_pending_requests(&**state, cluster, &state_dir::read_history(state)?)
+            .map_err(|error| state_dir::explain_io_error(state, error))?;
         let approval =
             none.build_approval(cluster, &history, approval::list_denied_risks(policy, &none, &history))?;
         let approval = Approval { is_unattended: true, ..approval };

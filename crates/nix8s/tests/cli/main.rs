@@ -48,6 +48,7 @@ mod registries;
 mod rehearse;
 mod remote_build;
 mod report;
+mod requests;
 mod reset;
 mod rollback;
 mod run;

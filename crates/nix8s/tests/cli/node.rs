@@ -72,7 +72,9 @@ fn a_deleted_machine_is_removed_stays_away_and_can_join_again() {
     project.write("nix8s.yaml", format!("{SMALL}policy: {{ remove: true }}\n").as_bytes());
     let ran = project.run(&["node", "delete", "w2", "--simulate"]);
     insta::assert_snapshot!(ran.all());
-    assert!(project.run(&["node", "show", "w2", "--simulate"]).stdout.contains("node delete --cancel"));
+    assert!(
+        project.run(&["node", "show", "w2", "--simulate"]).stdout.contains("node delete prod-w2 --cancel")
+    );
     assert!(project.run(&["plan", "--simulate"]).stdout.contains("delete-node:prod-w2"));
     assert_eq!(project.run(&["apply", "--simulate", "--yes"]).code, 0);
     let stage = |project: &Project| {
@@ -154,7 +156,7 @@ fn a_rebuilt_machine_runs_its_system_once_more_and_only_once() {
     let project = applied();
     let ran = project.run(&["node", "rebuild", "w1", "--simulate"]);
     assert_eq!(ran.code, 0, "{}", ran.all());
-    assert!(project.run(&["node", "show", "w1", "--simulate"]).stdout.contains("machine's system again"));
+    assert!(project.run(&["node", "show", "w1", "--simulate"]).stdout.contains("deploy the system again"));
     let plan = project.run(&["plan", "--simulate"]);
     assert!(plan.stdout.contains("switch:prod-w1"), "{}", plan.all());
     assert!(!plan.stdout.contains("prod-w2"), "{}", plan.all());

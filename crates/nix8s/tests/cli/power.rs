@@ -98,7 +98,7 @@ fn a_reboot_that_is_not_confirmed_leaves_no_request() {
     run_checked(&project, "reboot w1 --simulate --dry-run");
     assert_converged(&project);
     run_checked(&project, "reboot role:worker --later --simulate");
-    assert!(run_checked(&project, "status --simulate").contains("prod-w1 will be rebooted"));
+    assert!(run_checked(&project, "status --simulate").contains("prod-w1: reboot"));
     run_checked(&project, "apply --yes --simulate");
     assert_eq!(list_done(&project, "reboot"), ["prod-w1"]);
 }

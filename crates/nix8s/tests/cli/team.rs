@@ -5,7 +5,7 @@ use crate::project::SMALL;
 
 /// Runs a simulated command that must end with this exit code, and returns its output.
 #[track_caller]
-fn run(project: &Project, command: &str, code: i32) -> String {
+pub fn run(project: &Project, command: &str, code: i32) -> String {
     let ran = project.run(&command.split(' ').chain(["--simulate"]).collect::<Vec<_>>());
     assert_eq!(ran.code, code, "{command}: {}", ran.all());
     ran.all()
@@ -64,10 +64,11 @@ fn a_computer_that_has_only_planned_can_reach_a_machine_that_leaves_the_configur
     assert!(!run(&project, "plan", 0).contains("does not answer"));
 }
 
-/// Runs a command as another computer would: the machines change, and this computer's state does not.
-fn run_elsewhere(project: &Project, command: &str) {
+/// Runs commands as another computer would: the machines change, and this computer's state does not.
+pub fn run_elsewhere(project: &Project, commands: &str) {
     let before = project.state("prod.sim");
-    run(project, command, 0);
+    change_computer(project);
+    commands.split("; ").for_each(|command| drop(run(project, command, 0)));
     change_computer(project);
     for (path, content) in before.iter().filter(|(path, _)| !path.ends_with("world.jsonl")) {
         std::fs::write(path, content).unwrap();

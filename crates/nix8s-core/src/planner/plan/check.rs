@@ -145,7 +145,7 @@ impl<'a> Check<'a> {
     /// Nothing is drained, erased or removed while a relevant fact is unknown (rule 1).
     fn check_facts_are_known(&mut self, step: &Step) {
         let Some(name) = step.effect.machine() else { return };
-        let lost = self.seen.history.machines.get(name).is_some_and(|p| p.lost);
+        let lost = self.seen.history.machines.get(name).is_some_and(|p| p.is_declared_lost());
         let answered = self.probe(name).is_some();
         let (machine_known, api_known) = match step.effect.kind() {
             EffectKind::Drain | EffectKind::Cordon | EffectKind::LeaveEtcd | EffectKind::DeleteNode => {
@@ -416,7 +416,7 @@ impl<'a> Check<'a> {
             let held = |p: &MachineHistory| {
                 p.held.as_ref().is_some_and(|held| wanted.get(&m.name).is_some_and(|w| w.path == held.system))
             };
-            let given_up = history.is_some_and(|p| p.delete || p.removed || failed(p) || held(p));
+            let given_up = history.is_some_and(|p| p.is_leaving() || p.removed || failed(p) || held(p));
             // The new system needs a reboot, which is not allowed.
             let starts_later = self.cluster.upgrade.reboot == Reboot::Never
                 && self.probe(&m.name).is_some_and(|p| {
@@ -451,7 +451,7 @@ impl<'a> Check<'a> {
         let uuid = history.and_then(|known| known.provisioned.as_ref()?.uuid.as_ref());
         self.has_mark(&machine.name)
             && (probe.kubelet || probe.distribution_state)
-            && history.is_none_or(|known| known.reinstall.is_none())
+            && history.is_none_or(|known| known.find_requested_erasure().is_none())
             && uuid.is_none_or(|uuid| *uuid == probe.hardware.uuid)
             && machine.mac.is_none_or(|mac| probe.hardware.macs.contains(&mac))
     }

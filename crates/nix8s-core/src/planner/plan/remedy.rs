@@ -19,6 +19,7 @@ sentences! {
     CancelReplacement { machine: String } "`nix8s node replace {machine} --cancel`";
     Reinstall { machine: String } "`nix8s node reinstall {machine}`";
     CancelReinstall { machine: String } "`nix8s node reinstall {machine} --cancel`";
+    CancelRequest { command: String } "`{command} --cancel`";
     AcceptHardware { machine: String } "`nix8s node accept {machine}`";
     Undrain { machine: String } "`nix8s node drain {machine} --cancel`";
     Rebuild { machine: String } "`nix8s node rebuild {machine}`";

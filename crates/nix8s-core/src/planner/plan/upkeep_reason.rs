@@ -4,6 +4,14 @@
 macro_rules! add_upkeep_reasons {
     ($($rows:tt)*) => { sentences! { $($rows)*
 
+    // Requests.
+    [AsAsked] RequestIsFromElsewhere { name: MachineName, noun: String, author: String, command: String }
+        "{author} has requested the {noun} of {name} with another state directory. To approve the erasure here, run `{command}`";
+    [AsAsked] RequestIsPostponed { name: MachineName, noun: String } "the {noun} of {name} stays pending while the machine is paused or skipped";
+    [Refused] RequestIsNotCarriedOut { name: MachineName, noun: String, command: String }
+        "the {noun} of {name} was requested, but this run cannot carry it out. Run {} again, or cancel the request with {}"
+        => Apply, CancelRequest { command: command };
+
     // Reboots.
     [AsAsked] RunsPreviousKernel { name: MachineName } "{name} runs the previous kernel until it is rebooted: {}" => Reboot { machine: name };
     [AsAsked] RebootIsRequested { name: MachineName } "{name} will be rebooted by the service or by the next {}" => Apply;

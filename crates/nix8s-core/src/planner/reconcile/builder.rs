@@ -303,6 +303,12 @@ impl<'c, 'a> PlanBuilder<'c, 'a> {
         self.push_wait(Some(machine), Cause::NotNamed, reason.into());
     }
 
+    /// Adds a wait even if the machine has a wait with the same cause already.
+    pub fn add_further_wait(&mut self, machine: &MachineName, reason: Reason) {
+        self.waiting.remove(&(Some(machine.clone()), reason.cause()));
+        self.add_wait(Some(machine), reason);
+    }
+
     fn push_wait(&mut self, machine: Option<&MachineName>, cause: Cause, refusal: Refusal) {
         if self.admit_wait(cause) && self.waiting.insert((machine.cloned(), cause)) {
             let Refusal { reason, until } = refusal;

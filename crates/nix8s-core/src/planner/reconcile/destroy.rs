@@ -99,7 +99,7 @@ fn explain_unknown_state(cx: &Machines<'_>, view: &MachineView<'_>) -> Option<Re
         history.machines.values().any(|known| known.count_transitions(Transition::Provision) > 0);
     let knows_all = history.first_server.is_some() && (history.initialized.is_some() || has_installed);
     let may_be_member = view.was_provisioned() || !knows_all;
-    if view.machine.is_some_and(|machine| machine.skip) && !view.history.delete {
+    if view.machine.is_some_and(|machine| machine.skip) && !view.history.is_leaving() {
         return may_be_member.then_some(Reason::IsSkippedAndMayRun { name });
     }
     match view.reach {

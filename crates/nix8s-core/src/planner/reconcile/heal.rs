@@ -19,6 +19,7 @@ use crate::state::effect::Effect;
 use crate::state::effect::EffectKind;
 use crate::state::observed::DiskSpace;
 use crate::state::observed::is_healthy_voter;
+use crate::state::request::RequestKind;
 
 /// How long after its join a node is reported as starting instead of as not Ready: its pod network has to start first.
 const NEW_NODE_GRACE: SignedDuration = SignedDuration::from_mins(1);
@@ -185,7 +186,7 @@ pub fn plan_upkeep(cx: &PlanContext<'_>, view: &MachineView<'_>, out: &mut PlanB
             let end = upkeep::find_certificate_expiry(cx, view).unwrap_or(cx.now);
             let members = view.probe.and_then(|probe| probe.etcd.as_deref());
             let voted = members.is_some_and(|members| is_healthy_voter(members, view.name));
-            let reason = match view.history.renew {
+            let reason = match view.history.has_request(RequestKind::Renew) {
                 true => Purpose::AskedForAgain,
                 false => Purpose::CertificatesEnd { date: Day(end) },
             };

@@ -8,6 +8,7 @@ use crate::model::approval::Task;
 use crate::planner::plan::Reason;
 use crate::state::observed::NodeState;
 use crate::state::observed::Probe;
+use crate::state::request::RequestKind;
 use crate::state::roster::Standing;
 
 /// Adds a wait for each part of the run's goal that is not observed.
@@ -18,7 +19,8 @@ pub(super) fn report_unmet_goals(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_,
     report_second_cluster(cx, out);
     report_former_members(cx, out);
     let Some(task) = cx.approval.task.filter(|_| !out.has_work()) else {
-        return report_unhealthy_members(cx, out);
+        report_unhealthy_members(cx, out);
+        return report_open_requests(cx, out);
     };
     for view in cx.views.values().filter(|view| cx.is_selected(view.name)) {
         let reason = match task {
@@ -28,9 +30,10 @@ pub(super) fn report_unmet_goals(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_,
             }
             Task::Start | Task::Rejoin => explain_stopped_node(view),
             Task::Rollback => explain_other_system(cx, view),
-            Task::Reboot => {
-                view.history.reboot.as_ref().map(|_| Reason::IsNotRebooted { name: view.name.clone() })
-            }
+            Task::Reboot => view
+                .history
+                .find_request(RequestKind::Reboot)
+                .map(|_| Reason::IsNotRebooted { name: view.name.clone() }),
             Task::Shutdown => None,
         };
         if let Some(reason) = reason {
@@ -39,6 +42,32 @@ pub(super) fn report_unmet_goals(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_,
     }
     if matches!(task, Task::Start | Task::Rejoin) {
         report_unhealthy_members(cx, out);
+    }
+}
+
+/// Accounts for the requests that are still open when nothing else is left to do.
+fn report_open_requests(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>) {
+    if out.has_work() || cx.approval.phase.is_some() {
+        return;
+    }
+    for view in cx.views.values().filter(|view| cx.is_selected(view.name)) {
+        for request in &view.history.requests {
+            let (name, noun, command) =
+                (view.name.clone(), request.work.kind().row().noun.to_owned(), request.format_command());
+            let reason = if !request.counts_here() {
+                Reason::RequestIsFromElsewhere {
+                    name,
+                    noun,
+                    author: request.describe_author().to_owned(),
+                    command: request.format_repetition(),
+                }
+            } else if matches!(view.situation, Situation::Skip | Situation::Paused) {
+                Reason::RequestIsPostponed { name, noun }
+            } else {
+                Reason::RequestIsNotCarriedOut { name, noun, command }
+            };
+            out.add_further_wait(view.name, reason);
+        }
     }
 }
 

@@ -69,7 +69,7 @@ fn plan_removal(cx: &PlanContext<'_>, view: &MachineView<'_>, out: &mut PlanBuil
     }
     let tombstone = view.machine.is_some();
     let why = match tombstone {
-        true if view.history.replace => Purpose::IsReplaced,
+        true if view.history.is_being_replaced() => Purpose::IsReplaced,
         true => Purpose::MarkedForRemoval,
         false => Purpose::NotConfigured,
     };

@@ -81,7 +81,7 @@ pub(super) fn plan(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>) {
             continue;
         }
         if cx.approved_erase_scope(view.name).is_some()
-            && view.history.reinstall.is_none()
+            && view.history.find_requested_erasure().is_none()
             && view.node.is_seen()
             && view.probe.is_none_or(|probe| probe.os != Os::Installer)
         {

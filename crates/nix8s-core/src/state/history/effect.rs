@@ -19,6 +19,8 @@ use crate::secret::procedure::ProcedureAction;
 use crate::state::effect::Effect;
 use crate::state::effect::EffectKind;
 use crate::state::event::Failure;
+use crate::state::request::RemovalMode;
+use crate::state::request::VoidReason;
 
 impl History {
     pub(super) fn record_failure(&mut self, effect: &Effect, failure: &Failure, at: Timestamp) {
@@ -80,6 +82,7 @@ impl History {
 
     pub(super) fn apply_step_start(&mut self, effect: &Effect, at: Timestamp) {
         self.begin_power_step(effect, at);
+        self.begin_requested_work(effect);
         if effect.interrupts()
             && let Some(machine) = effect.machine()
         {
@@ -104,12 +107,11 @@ impl History {
                 history.joined = None;
                 history.joining = false;
                 history.good = None;
-                (history.held, history.reboot) = (None, None);
+                history.held = None;
             }
             Effect::Init { .. } => {
                 self.initialized.get_or_insert(at);
             }
-            Effect::Reboot { machine, boot } => self.begin_reboot(machine, boot),
             Effect::PowerOff { machine } => self.machine_mut(machine).is_powered_off = true,
             Effect::CheckPower { machine, .. } => self.machine_mut(machine).power_checked = Some(at),
             Effect::WatchWorkloads { machine, .. } => {
@@ -123,6 +125,7 @@ impl History {
             Effect::CheckGates { machine, system } => self.record_switch(machine, system, at),
             Effect::ApplyMachines { new, changes, .. } => self.record_vm_changes(new, changes, at),
             Effect::DeleteMachine { machine } => {
+                self.end_requests_of_vm(machine);
                 let MachineHistory { installs, removed, .. } = *self.machine_mut(machine);
                 *self.machine_mut(machine) =
                     MachineHistory { installs, removed, ..MachineHistory::default() };
@@ -146,6 +149,7 @@ impl History {
             | Effect::Uncordon { .. }
             | Effect::Restart { .. }
             | Effect::RestartUnits { .. }
+            | Effect::Reboot { .. }
             | Effect::LeaveEtcd { .. }
             | Effect::Clean { .. }
             | Effect::DeleteNode { .. }
@@ -184,8 +188,6 @@ impl History {
         at: Timestamp,
     ) {
         let history = self.machine_mut(machine);
-        history.rebuild = false;
-        history.rebuild_by = None;
         history.needs_reboot_for = None;
         history.held = (!action.is_switch()).then(|| PendingActivation { system: system.clone(), action });
         // Changes that need a reboot have not happened yet.
@@ -196,6 +198,8 @@ impl History {
     }
 
     pub(super) fn apply_step_success(&mut self, effect: &Effect, at: Timestamp) {
+        let removal = effect.machine().and_then(|name| self.machines.get(name)?.find_removal());
+        self.complete_requests(effect);
         self.end_power_step(effect, at);
         match effect.machine() {
             Some(name) => {
@@ -213,13 +217,14 @@ impl History {
                 let history = self.machine_mut(machine);
                 history.installing = None;
                 history.left_behind = false;
-                history.reinstall = None;
+                self.review_requests(machine);
             }
             Effect::Adopt { machine, installation, hardware } => {
                 if self.machine_mut(machine).provisioned.is_none() {
                     self.record_transition(machine, Transition::Provision, at);
                 }
                 self.record_provisioning(machine, installation, Some(hardware), at);
+                self.review_requests(machine);
             }
             Effect::Init { machine } => {
                 self.has_had_data = true;
@@ -246,9 +251,8 @@ impl History {
                 // The system is running now, so a failed confirmation only means that its response was lost or late.
                 history.failures.remove(&EffectKind::Confirm);
             }
-            Effect::Switch { machine, system, action, restarts, .. } => {
+            Effect::Switch { machine, system, action, .. } => {
                 self.record_activation(machine, system, *action, at);
-                self.machine_mut(machine).reboot.take_if(|_| *restarts);
             }
             Effect::Confirm { machine, system } => {
                 self.record_activation(machine, system, Action::Switch, at);
@@ -264,8 +268,7 @@ impl History {
             Effect::Restart { machine, renew, .. } => {
                 self.record_restart(machine, at);
                 if *renew {
-                    let history = self.machine_mut(machine);
-                    (history.renewed, history.renew) = (Some(at), false);
+                    self.machine_mut(machine).renewed = Some(at);
                 }
             }
             // A failed health check must not return a machine to its old address.
@@ -273,8 +276,7 @@ impl History {
                 self.machines.values_mut().for_each(|history| history.good = None);
             }
             Effect::Procedure { machine, action: ProcedureAction::RenewCertificates(_) } => {
-                let history = self.machine_mut(machine);
-                (history.renewed, history.renew) = (Some(at), false);
+                self.machine_mut(machine).renewed = Some(at);
             }
             Effect::Drain { machine, .. } => self.record_transition(machine, Transition::Drain, at),
             Effect::Clean { machine, .. } => {
@@ -291,11 +293,12 @@ impl History {
                 history.not_ready_since = None;
             }
             Effect::Forget { machine, tombstone } => {
-                if *tombstone && self.machine_mut(machine).lost {
+                self.void_requests(machine, VoidReason::Removed);
+                if *tombstone && removal.is_some_and(|mode| mode != RemovalMode::InOrder) {
                     // The next machine with this name will be different hardware.
-                    let MachineHistory { installs, replace, left_behind, .. } = *self.machine_mut(machine);
+                    let MachineHistory { installs, left_behind, .. } = *self.machine_mut(machine);
                     *self.machine_mut(machine) = MachineHistory {
-                        removed: !replace,
+                        removed: removal == Some(RemovalMode::Lost),
                         installs,
                         left_behind,
                         ..MachineHistory::default()
@@ -309,8 +312,6 @@ impl History {
                     history.joined = None;
                     history.removed = true;
                     history.left_behind = false;
-                    history.delete = false;
-                    history.reinstall = None;
                     history.failures.clear();
                 } else if let Some(history) = self.machines.remove(machine) {
                     if history.was_installed_or_joined() {

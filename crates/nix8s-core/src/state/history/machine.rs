@@ -9,13 +9,13 @@ use serde::Serialize;
 use super::Occurrences;
 use super::ScriptHistory;
 use crate::model::Action;
-use crate::model::EraseScope;
 use crate::model::Role;
 use crate::model::StorePath;
 use crate::model::Transition;
 use crate::model::hardware::RecordedDisk;
 use crate::state::effect::EffectKind;
 use crate::state::effect::FailureClass;
+use crate::state::request::Request;
 
 /// The history of one machine.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -38,14 +38,9 @@ pub struct MachineHistory {
     pub silent_since: Option<Timestamp>,
     /// Since when its Node has not been Ready.
     pub not_ready_since: Option<Timestamp>,
-    /// Whether `node delete` was run.
-    pub delete: bool,
-    /// Whether `node delete --lost` was run: the user says that the machine is gone.
-    pub lost: bool,
-    /// Whether `node replace` was run: the machine is lost, and its replacement with the same name may join
-    /// at once.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub replace: bool,
+    /// The open requests of all computers.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub requests: Vec<Request>,
     /// Whether the machine has left the cluster. The machine stays out until `node undelete`, or until it is removed from the
     /// configuration.
     pub removed: bool,
@@ -59,19 +54,10 @@ pub struct MachineHistory {
     /// A system that the machine has refused to activate without a reboot.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub needs_reboot_for: Option<StorePath>,
-    /// Whether `node rebuild` was run, or the exported config-hash file was removed.
-    pub rebuild: bool,
-    /// The action that `node rebuild` requested; `None` for the configured action.
-    #[serde(default)]
-    pub rebuild_by: Option<Action>,
     /// A system that was activated with `boot` or `test` instead of `switch`. After a reboot, the machine keeps the system that it
     /// has booted until another system is wanted or the user asks for a change.
     #[serde(default)]
     pub held: Option<PendingActivation>,
-    /// Whether `node reinstall` was run, and how much may be erased. The next run uses this approval, which expires with that
-    /// installation.
-    #[serde(default)]
-    pub reinstall: Option<EraseScope>,
     /// The id of an installation that was started and whose result is not known yet.
     #[serde(default)]
     pub installing: Option<String>,
@@ -83,12 +69,6 @@ pub struct MachineHistory {
     /// When its certificates were last renewed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub renewed: Option<Timestamp>,
-    /// Whether `certs renew` was run.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub renew: bool,
-    /// The request to reboot the machine, until the machine has passed its health checks after the reboot.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub reboot: Option<RebootRequest>,
     /// Whether `nix8s shutdown` has switched the machine off, and the machine has not answered since the cluster was started.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_powered_off: bool,
@@ -135,15 +115,6 @@ impl MachineHistory {
     pub fn must_stay_off(&self) -> bool {
         self.left_behind && !self.removed && (self.provisioned.is_some() || self.joined.is_some())
     }
-}
-
-/// A request to reboot a machine.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct RebootRequest {
-    /// Identifies the selection of machines, so that repeating an interrupted command does not reboot a machine twice.
-    pub batch: String,
-    /// The machine's boot ID at the time when the reboot was started.
-    pub boot: Option<String>,
 }
 
 /// Restarts of a kubelet since its node was last Ready.

@@ -3,7 +3,6 @@
 use jiff::Timestamp;
 
 use super::History;
-use super::RebootRequest;
 use crate::model::MachineName;
 use crate::state::effect::Effect;
 use crate::state::effect::EffectKind;
@@ -63,26 +62,6 @@ impl History {
         for machine in self.machines.values_mut() {
             machine.power_attempt.take_if(|kind| *kind == EffectKind::PowerOn);
             machine.failures.remove(&EffectKind::PowerOn);
-        }
-    }
-
-    pub(super) fn request_reboot(&mut self, name: &MachineName, batch: Option<&str>) {
-        let machine = self.machine_mut(name);
-        machine.reboot = batch.map(|batch| RebootRequest { batch: batch.to_owned(), boot: None });
-        machine.failures.remove(&EffectKind::Reboot);
-    }
-
-    pub(super) fn begin_reboot(&mut self, name: &MachineName, boot: &str) {
-        if let Some(request) = &mut self.machine_mut(name).reboot {
-            request.boot = Some(boot.to_owned());
-        }
-    }
-
-    /// Clears a reboot request once the health checks have run, whether they passed or failed.
-    pub(super) fn end_reboot(&mut self, name: &MachineName) {
-        let machine = self.machine_mut(name);
-        if machine.reboot.take_if(|request| request.boot.is_some()).is_some() {
-            machine.failures.remove(&EffectKind::Reboot);
         }
     }
 

@@ -1,7 +1,6 @@
 //! The parts of the history that all computers share. Each part is one fact, which is replaced as a whole.
 //!
 //! Failures, retries and the times at which machines stopped answering stay local, because one computer's network may cause them.
-//! An unused approval to erase a machine also stays local, because a file on a machine must not be able to order an erasure.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -17,10 +16,12 @@ use super::MachineHistory;
 use super::Occurrences;
 use super::PendingActivation;
 use super::Provisioned;
-use super::RebootRequest;
 use super::ScriptHistory;
 use super::SetFailed;
-use crate::model::Action;
+use super::flags::Removal;
+use super::flags::Upkeep;
+use super::flags::export_flags;
+use super::flags::is_default;
 use crate::model::Cluster;
 use crate::model::MachineName;
 use crate::model::Repeat;
@@ -28,7 +29,11 @@ use crate::model::Scope;
 use crate::model::ScriptTrigger;
 use crate::model::StorePath;
 use crate::model::Transition;
+use crate::state::event::Event;
 use crate::state::hold::Hold;
+use crate::state::request::Request;
+use crate::state::request::RequestState;
+use crate::state::request::VoidReason;
 
 /// Defines structs that copy some fields out of a history and back.
 macro_rules! field_groups {
@@ -50,10 +55,6 @@ macro_rules! field_groups {
             }
         }
     )*};
-}
-
-fn is_default<T: Default + PartialEq>(value: &T) -> bool {
-    *value == T::default()
 }
 
 field_groups! {
@@ -80,8 +81,6 @@ field_groups! {
         joined: Option<Joined>,
         joining: bool,
     }
-    /// Whether a machine is to be removed, or has been removed.
-    Removal of MachineHistory { delete: bool, lost: bool, replace: bool, removed: bool, left_behind: bool }
     /// The systems that have passed or failed their health checks on a machine.
     TestedSystems of MachineHistory {
         bad: BTreeMap<StorePath, String>,
@@ -89,14 +88,6 @@ field_groups! {
         held: Option<PendingActivation>,
         updating: Option<StorePath>,
         untried: bool,
-    }
-    /// The rebuilds, reboots and certificate renewals that the user has requested.
-    Requests of MachineHistory {
-        rebuild: bool,
-        rebuild_by: Option<Action>,
-        renew: bool,
-        renewed: Option<Timestamp>,
-        reboot: Option<RebootRequest>,
     }
     /// The earlier systems that the cluster is held at.
     HeldSystems of History { hold: Option<Arc<Hold>> }
@@ -132,8 +123,11 @@ pub enum Fact {
     Removal(MachineName, Removal),
     /// A machine's proven and failed systems.
     Systems(MachineName, TestedSystems),
-    /// The open requests for a machine.
-    Requests(MachineName, Requests),
+    /// A machine's last certificate renewal.
+    #[serde(rename = "requests")]
+    Upkeep(MachineName, Upkeep),
+    /// A request, open or closed.
+    Request(Request),
     /// The triggers of a machine's hooks.
     Triggers(MachineName, MachineTriggers),
     /// How to reach a machine after it has left the configuration. This fact is not part of the history.
@@ -156,14 +150,15 @@ impl Fact {
             Self::Installation(machine, _) => format!("{machine}/installation"),
             Self::Removal(machine, _) => format!("{machine}/removal"),
             Self::Systems(machine, _) => format!("{machine}/systems"),
-            Self::Requests(machine, _) => format!("{machine}/requests"),
+            Self::Upkeep(machine, _) => format!("{machine}/requests"),
+            Self::Request(request) => format!("{}/request:{}", request.subject.machine, request.id),
             Self::Triggers(machine, _) => format!("{machine}/triggers"),
             Self::Contact(machine, _) => format!("{machine}/contact"),
             Self::StateVersion(machine, _) => format!("{machine}/state-version"),
         }
     }
 
-    /// Returns the empty fact with the same key.
+    /// Returns the empty fact with the same key. A request is never empty, but ends with its cluster.
     pub fn to_empty(&self) -> Self {
         match self {
             Self::Existence(_) => Self::Existence(Existence::default()),
@@ -177,7 +172,12 @@ impl Fact {
             Self::Installation(machine, _) => Self::Installation(machine.clone(), Installation::default()),
             Self::Removal(machine, _) => Self::Removal(machine.clone(), Removal::default()),
             Self::Systems(machine, _) => Self::Systems(machine.clone(), TestedSystems::default()),
-            Self::Requests(machine, _) => Self::Requests(machine.clone(), Requests::default()),
+            Self::Upkeep(machine, _) => Self::Upkeep(machine.clone(), Upkeep::default()),
+            Self::Request(request) if request.is_open() => Self::Request(Request {
+                state: RequestState::Void(VoidReason::OtherCluster),
+                ..request.clone()
+            }),
+            Self::Request(_) => self.clone(),
             Self::Triggers(machine, _) => Self::Triggers(machine.clone(), MachineTriggers::default()),
             Self::Contact(machine, _) => Self::Contact(machine.clone(), None),
             Self::StateVersion(machine, _) => Self::StateVersion(machine.clone(), None),
@@ -220,27 +220,23 @@ impl History {
             );
         }
         facts.retain(|fact| !fact.is_empty());
+        let closed = self.closed_requests.values().flatten().filter(|request| {
+            request.subject.cluster.is_none() || request.subject.cluster == self.initialized
+        });
+        let requests = self.list_open_requests().filter(|request| !request.is_shared_as_flag()).chain(closed);
+        facts.extend(requests.map(|request| Fact::Request(Request { is_local: false, ..request.clone() })));
         facts
     }
 
     /// Replaces parts of the history by the facts that other computers have recorded.
-    pub(super) fn import_facts(&mut self, facts: &[serde_json::Value], run: &str) {
-        let facts: Vec<Fact> = facts.iter().filter_map(|fact| Fact::deserialize(fact).ok()).collect();
+    pub(super) fn import_facts(&mut self, facts: &[serde_json::Value], event: &Event) {
+        let mut facts: Vec<Fact> = facts.iter().filter_map(|fact| Fact::deserialize(fact).ok()).collect();
+        // A flag has no subject, and gets it from the other facts.
+        facts.sort_by_key(|fact| matches!(fact, Fact::Removal(..) | Fact::Upkeep(..)));
         let mut changed = Vec::new();
         for fact in &facts {
             match fact {
-                Fact::Existence(existence) => {
-                    // The approvals were given for a cluster that has been destroyed since.
-                    if self.initialized.is_some() && self.initialized != existence.initialized {
-                        for (name, machine) in &mut self.machines {
-                            if machine.reinstall.take().is_some() {
-                                self.done_before.insert(name.clone(), run.to_owned());
-                                self.installed.insert(name.clone());
-                            }
-                        }
-                    }
-                    existence.copy_into(self);
-                }
+                Fact::Existence(existence) => existence.copy_into(self),
                 Fact::ClusterTriggers(triggers) => triggers.copy_into(self),
                 Fact::Objects(objects) => objects.copy_into(self),
                 Fact::Shutdown(shutdown) => shutdown.copy_into(self),
@@ -249,32 +245,37 @@ impl History {
                     self.script_mut(name, machine.as_ref()).clone_from(script);
                 }
                 Fact::Installation(name, installation) => {
-                    if let Some(provisioned) = &installation.provisioned {
-                        self.record_reinstallation(name, &provisioned.installation, run);
-                    }
                     installation.copy_into(self.machine_mut(name));
                     changed.push(name);
                 }
                 Fact::Removal(name, removal) => {
-                    let machine = self.machine_mut(name);
-                    removal.copy_into(machine);
-                    machine.reinstall.take_if(|_| removal.removed);
+                    self.import_removal(name, removal, event);
                     changed.push(name);
                 }
                 Fact::Systems(name, systems) => {
                     systems.copy_into(self.machine_mut(name));
                     changed.push(name);
                 }
-                Fact::Requests(name, requests) => requests.copy_into(self.machine_mut(name)),
+                Fact::Upkeep(name, upkeep) => self.import_upkeep(name, upkeep, event),
+                Fact::Request(request) => {
+                    self.import_request(request);
+                    changed.push(&request.subject.machine);
+                }
                 Fact::Triggers(name, triggers) => triggers.copy_into(self.machine_mut(name)),
                 Fact::Contact(..) | Fact::StateVersion(..) => {}
             }
+        }
+        for name in Vec::from_iter(self.machines.keys().chain(self.closed_requests.keys()).cloned()) {
+            self.review_requests(&name);
         }
         for name in changed {
             let machine = self.machine_mut(name);
             // Another computer has worked on the machine since these steps failed.
             machine.failures.clear();
-            if machine.created.is_none() && list_machine_facts(name, machine).iter().all(Fact::is_empty) {
+            if machine.created.is_none()
+                && machine.requests.is_empty()
+                && list_machine_facts(name, machine).iter().all(Fact::is_empty)
+            {
                 self.machines.remove(name);
             }
         }
@@ -282,11 +283,12 @@ impl History {
 }
 
 fn list_machine_facts(name: &MachineName, machine: &MachineHistory) -> [Fact; 5] {
+    let (removal, upkeep) = export_flags(machine);
     [
         Fact::Installation(name.clone(), Installation::copy_from(machine)),
-        Fact::Removal(name.clone(), Removal::copy_from(machine)),
+        Fact::Removal(name.clone(), removal),
         Fact::Systems(name.clone(), TestedSystems::copy_from(machine)),
-        Fact::Requests(name.clone(), Requests::copy_from(machine)),
+        Fact::Upkeep(name.clone(), upkeep),
         Fact::Triggers(name.clone(), MachineTriggers::copy_from(machine)),
     ]
 }

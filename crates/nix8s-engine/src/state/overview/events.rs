@@ -1,5 +1,7 @@
 //! Brings a stored overview up to date with later events.
 
+use std::collections::BTreeSet;
+
 use jiff::Timestamp;
 use nix8s_core::model::Action;
 use nix8s_core::model::Distribution;
@@ -18,6 +20,8 @@ use nix8s_core::state::effect::ResolvedBy;
 use nix8s_core::state::effect::Stage;
 use nix8s_core::state::event::Event;
 use nix8s_core::state::event::What;
+use nix8s_core::state::request::Request;
+use nix8s_core::state::request::RequestKind;
 
 use super::ErrorOverview;
 use super::HeldOverview;
@@ -25,6 +29,24 @@ use super::MachineOverview;
 use super::Overview;
 
 impl Overview {
+    /// Replaces the open requests by a newer list.
+    pub fn set_requests(&mut self, requests: Vec<Request>) {
+        let open: BTreeSet<_> =
+            requests.iter().map(|request| (Some(&request.subject.machine), request.work.kind())).collect();
+        for (name, machine) in &mut self.machines {
+            machine.leaves = open.contains(&(Some(name), RequestKind::Remove));
+        }
+        let is_unchanged = requests == self.requests;
+        self.waits.retain(|wait| match wait.kind {
+            ReasonKind::RebootIsRequested => open.contains(&(wait.machine.as_ref(), RequestKind::Reboot)),
+            ReasonKind::RequestIsFromElsewhere
+            | ReasonKind::RequestIsPostponed
+            | ReasonKind::RequestIsNotCarriedOut => is_unchanged,
+            _ => true,
+        });
+        self.requests = requests;
+    }
+
     /// Updates the overview with a later event, if the event changes a machine's stage.
     pub(super) fn apply_event(&mut self, event: &Event) {
         self.at = self.at.max(event.at);
@@ -134,6 +156,8 @@ impl Overview {
             | What::Rebuild { .. }
             | What::Reinstall { .. }
             | What::Renew { .. }
+            | What::RequestCancelled { .. }
+            | What::RequestVoid { .. }
             | What::LeftBehind { .. }
             | What::TakenBack { .. }
             | What::HardwareRecorded { .. }

@@ -40,6 +40,7 @@ fn a_machine_whose_step_has_started_no_longer_waits() {
         remedies: Vec::new(),
     };
     let mut overview = Overview {
+        requests: Vec::new(),
         git: None,
         health: None,
         schema: SCHEMA,
@@ -60,7 +61,14 @@ fn a_machine_whose_step_has_started_no_longer_waits() {
     };
     for of in ["w1", "w3"] {
         let what = What::Started { effect: Effect::Cordon { machine: name(of) } };
-        overview.apply_event(&Event { v: 1, seq: 1, at: Timestamp::UNIX_EPOCH, run: String::new(), what });
+        overview.apply_event(&Event {
+            v: 1,
+            seq: 1,
+            at: Timestamp::UNIX_EPOCH,
+            run: String::new(),
+            author: None,
+            what,
+        });
     }
     assert_eq!(overview.waits, [wait("w1", Cause::AsAsked), wait("w2", Cause::Earlier)]);
     let stages: Vec<Stage> = overview.machines.values().map(|machine| machine.stage).collect();

@@ -5,6 +5,8 @@ use clap_complete::engine::ArgValueCandidates;
 use nix8s_core::model::Action;
 use nix8s_core::model::EraseScope;
 use nix8s_core::state::event::What;
+use nix8s_core::state::request::RequestKind;
+use nix8s_core::state::request::Work;
 
 use crate::catch_up;
 use crate::context::Cx;
@@ -18,11 +20,12 @@ use crate::error::CliError;
 use crate::error::Exit;
 use crate::operations::apply_clusters::Request;
 use crate::operations::apply_clusters::apply_clusters;
+use crate::operations::requests::cancel_and_print;
 use crate::operations::requests::ensure_configured;
 use crate::operations::requests::ensure_not_removed;
-use crate::operations::requests::ensure_reinstall_is_requested;
 use crate::operations::requests::explain_unconfigured;
 use crate::operations::requests::list_members;
+use crate::operations::requests::open_requests;
 use crate::operations::requests::print_request;
 use crate::operations::requests::submit_requests;
 use crate::operations::requests::warn_if_only_control_plane;
@@ -57,6 +60,9 @@ pub struct RebuildArgs {
     /// Run `apply` for these machines now, without asking; only the steps that `policy` approves are run
     #[arg(long)]
     now: bool,
+    /// Cancel the pending rebuilds of these machines
+    #[arg(long, conflicts_with_all = ["action", "now"])]
+    cancel: bool,
 }
 
 /// The ways to activate a system, for `--action`.
@@ -140,7 +146,7 @@ pub struct RetryArgs {
 
 /// Records a request to roll out systems again.
 pub fn rebuild(cx: &Cx<'_>, args: &RebuildArgs) -> Result<Exit, CliError> {
-    let RebuildArgs { node, all: _, cluster, action, now } = args;
+    let RebuildArgs { node, all: _, cluster, action, now, cancel } = args;
     let action = action.map(Activation::action);
     let found: Vec<RecordedMachine> = match node {
         Some(node) => {
@@ -161,8 +167,10 @@ pub fn rebuild(cx: &Cx<'_>, args: &RebuildArgs) -> Result<Exit, CliError> {
         return Err(explain_unconfigured(&gone.machine));
     }
     let Some(first) = found.first() else { return Ok(Exit::Done) };
-    let whats = found.iter().map(|found| What::Rebuild { machine: found.machine.clone(), action }).collect();
-    submit_requests(cx, first, "node rebuild", whats)?;
+    if *cancel {
+        return cancel_and_print(cx, &found, RequestKind::Rebuild);
+    }
+    open_requests(cx, &found, "node rebuild", &Work::Rebuild { action })?;
     if *now {
         let approval = ApprovalArgs::limit_to(found.iter().map(|found| found.machine.to_string()).collect());
         let request = Request {
@@ -192,25 +200,20 @@ pub fn rebuild(cx: &Cx<'_>, args: &RebuildArgs) -> Result<Exit, CliError> {
 pub fn reinstall(cx: &Cx<'_>, args: &ReinstallArgs) -> Result<Exit, CliError> {
     let ReinstallArgs { node, erase, cancel } = args;
     let found = catch_up::find_machine(cx, node)?;
-    let scope = (!cancel).then_some(erase.to_erase_scope());
-    let machine = ensure_configured(&found)?.clone();
+    ensure_configured(&found)?;
+    let (scope, all) = (erase.to_erase_scope(), std::slice::from_ref(&found));
     if *cancel {
-        ensure_reinstall_is_requested(cx, &found)?;
+        return cancel_and_print(cx, all, RequestKind::Reinstall);
     }
-    submit_requests(cx, &found, "node reinstall", vec![What::Reinstall { machine, scope }])?;
-    match scope {
-        Some(scope) => {
-            let text = format!(
-                "will be removed from its cluster by the next apply, which erases {} and reinstalls the machine; \
+    open_requests(cx, all, "node reinstall", &Work::Reinstall { scope })?;
+    let text = format!(
+        "will be removed from its cluster by the next apply, which erases {} and reinstalls the machine; \
                  to cancel, run `nix8s node reinstall {} --cancel`",
-                words::describe_erase_scope(scope).trim_end_matches(','),
-                found.machine
-            );
-            print_request(cx, &found, "reinstall", &text);
-            warn_if_only_control_plane(cx, &found);
-        }
-        None => print_request(cx, &found, "kept", "will not be reinstalled"),
-    }
+        words::describe_erase_scope(scope).trim_end_matches(','),
+        found.machine
+    );
+    print_request(cx, &found, "reinstall", &text);
+    warn_if_only_control_plane(cx, &found);
     Ok(Exit::Done)
 }
 

@@ -1,12 +1,11 @@
 //! `nix8s node delete`, `undelete` and `replace`: select the machines that the next `apply` removes.
 
-use std::collections::BTreeSet;
-
 use clap_complete::engine::ArgValueCandidates;
 use nix8s_core::planner::plan::Remedy;
-use nix8s_engine::port::Store;
-use nix8s_engine::state::marker;
-use nix8s_engine::state::marker::RemovalMode;
+use nix8s_core::state::event::What;
+use nix8s_core::state::request::RemovalMode;
+use nix8s_core::state::request::RequestKind;
+use nix8s_core::state::request::Work;
 
 use crate::catch_up;
 use crate::context::Cx;
@@ -14,15 +13,15 @@ use crate::context::complete;
 use crate::context::known_clusters;
 use crate::context::known_clusters::RecordedMachine;
 use crate::context::selection;
-use crate::context::state_dir;
 use crate::error::CliError;
 use crate::error::ErrorKind;
 use crate::error::Exit;
+use crate::operations::requests::cancel_and_print;
 use crate::operations::requests::ensure_configured;
-use crate::operations::requests::ensure_not_removed;
 use crate::operations::requests::has_left_configuration;
-use crate::operations::requests::is_removal_pending;
+use crate::operations::requests::open_requests;
 use crate::operations::requests::print_request;
+use crate::operations::requests::submit_requests;
 use crate::operations::requests::warn_if_only_control_plane;
 use crate::operations::requests::was_removed;
 
@@ -83,11 +82,16 @@ pub struct ReplaceArgs {
 pub fn replace(cx: &Cx<'_>, args: &ReplaceArgs) -> Result<Exit, CliError> {
     let ReplaceArgs { node, cancel } = args;
     if *cancel {
-        return cancel_requests(cx, node);
+        return cancel_removals(cx, node);
     }
     let found = catch_up::find_machine(cx, node)?;
     ensure_configured(&found)?;
-    write_marker(cx, &found, |state| marker::mark_for_removal(state, &found.machine, RemovalMode::Replaced))?;
+    open_requests(
+        cx,
+        std::slice::from_ref(&found),
+        "node replace",
+        &Work::Remove { mode: RemovalMode::Replaced },
+    )?;
     let text = format!(
         "is marked for replacement. The next apply removes the old machine from the cluster, then installs \
          and joins the new machine. To cancel, run `nix8s node replace {} --cancel`",
@@ -102,7 +106,7 @@ pub fn replace(cx: &Cx<'_>, args: &ReplaceArgs) -> Result<Exit, CliError> {
 pub fn delete(cx: &Cx<'_>, args: &DeleteArgs) -> Result<Exit, CliError> {
     let DeleteArgs { node, lost, cancel } = args;
     if *cancel {
-        return cancel_requests(cx, node);
+        return cancel_removals(cx, node);
     }
     if *lost {
         // Only the user can know that a machine is gone, so a selector must match exactly one machine.
@@ -113,23 +117,18 @@ pub fn delete(cx: &Cx<'_>, args: &DeleteArgs) -> Result<Exit, CliError> {
 
 fn mark_for_removal(cx: &Cx<'_>, node: &str, lost: bool) -> Result<Exit, CliError> {
     let found = catch_up::find_machine(cx, node)?;
-    let (leaving, text) = if was_removed(&found)? {
-        (
-            RemovalMode::InOrder,
-            format!("was already removed; `nix8s node undelete {}` adds it again", found.machine),
-        )
-    } else if lost {
-        (RemovalMode::Lost, "is marked as lost: the next apply removes it from the cluster".to_owned())
-    } else {
-        (
-            RemovalMode::InOrder,
-            format!(
-                "will be removed by the next apply; to cancel, run `nix8s node delete {} --cancel`",
-                found.machine
-            ),
-        )
+    let (machine, mode) = (&found.machine, RemovalMode::from_flags(lost, false));
+    let opened = open_requests(cx, std::slice::from_ref(&found), "node delete", &Work::Remove { mode });
+    let text = match opened {
+        Err(_) if was_removed(&found)? => {
+            format!("was already removed; `nix8s node undelete {machine}` adds it again")
+        }
+        Err(error) => return Err(error),
+        Ok(()) if lost => "is marked as lost: the next apply removes it from the cluster".to_owned(),
+        Ok(()) => format!(
+            "will be removed by the next apply; to cancel, run `nix8s node delete {machine} --cancel`"
+        ),
     };
-    write_marker(cx, &found, |state| marker::mark_for_removal(state, &found.machine, leaving))?;
     print_request(cx, &found, "marked-for-removal", &text);
     let (here, cluster) = (known_clusters::list_configured_names(cx), found.cluster.name.as_str());
     if !here.is_empty() && !here.contains(cluster) {
@@ -148,32 +147,15 @@ pub fn undelete(cx: &Cx<'_>, args: &UndeleteArgs) -> Result<Exit, CliError> {
 }
 
 /// Cancels the pending removals of the selected machines, and fails if there is none.
-fn cancel_requests(cx: &Cx<'_>, argument: &str) -> Result<Exit, CliError> {
+fn cancel_removals(cx: &Cx<'_>, argument: &str) -> Result<Exit, CliError> {
     let names = selection::expand_selector(cx, None, argument)?;
-    let (mut has_cancelled, mut imported) = (false, BTreeSet::new());
-    for name in &names {
-        let found = catch_up::find_machine(cx, name)?;
-        if has_left_configuration(cx, &found) {
-            let error = CliError::new(ErrorKind::Usage, describe_unconfigured(&found));
-            return Err(CliError { remedies: vec![Remedy::KeepConfigured], ..error }
-                .hint("To keep the machine, add it to the configuration again, and repeat this command."));
-        }
-        // The request may have been made on another computer.
-        if imported.insert(found.cluster.name.clone()) {
-            catch_up::import_requests(cx, &found.cluster.name)?;
-        }
-        if is_removal_pending(cx, &found)? {
-            withdraw_removal(cx, name)?;
-            has_cancelled = true;
-        } else if names.len() == 1 {
-            ensure_not_removed(&found)?;
-        }
+    let found = catch_up::find_machines(cx, &Vec::from_iter(names.iter().map(String::as_str)))?;
+    if let Some(gone) = found.iter().find(|found| has_left_configuration(cx, found)) {
+        let error = CliError::new(ErrorKind::Usage, describe_unconfigured(gone));
+        return Err(CliError { remedies: vec![Remedy::KeepConfigured], ..error }
+            .hint("To keep the machine, add it to the configuration again, and repeat this command."));
     }
-    has_cancelled.then_some(Exit::Done).ok_or_else(|| {
-        let message =
-            format!("this computer knows of no request to remove or replace {argument}, so nothing was cancelled");
-        CliError::new(ErrorKind::NotKnownYet, message).hint("`nix8s plan` shows what is pending. The requests of other computers are visible only while a control plane answers.")
-    })
+    cancel_and_print(cx, &found, RequestKind::Remove)
 }
 
 fn describe_unconfigured(found: &RecordedMachine) -> String {
@@ -182,7 +164,10 @@ fn describe_unconfigured(found: &RecordedMachine) -> String {
 
 fn withdraw_removal(cx: &Cx<'_>, node: &str) -> Result<Exit, CliError> {
     let found = catch_up::find_machine(cx, node)?;
-    write_marker(cx, &found, |state| marker::withdraw_removal(state, &found.machine))?;
+    if !catch_up::exchange_requests(cx, &found.cluster.name)? {
+        cx.out.print_warning("no control plane could be asked, so a removal that another computer has requested may still be open");
+    }
+    submit_requests(cx, &found, "node undelete", vec![What::Undeleted { machine: found.machine.clone() }])?;
     print_request(
         cx,
         &found,
@@ -193,15 +178,4 @@ fn withdraw_removal(cx: &Cx<'_>, node: &str) -> Result<Exit, CliError> {
         cx.out.print_warning(&describe_unconfigured(&found));
     }
     Ok(Exit::Done)
-}
-
-fn write_marker(
-    cx: &Cx<'_>,
-    found: &RecordedMachine,
-    write: impl FnOnce(&dyn Store) -> std::io::Result<()>,
-) -> Result<(), CliError> {
-    let state = &*found.cluster.state;
-    catch_up::share_request(cx, &found.cluster.name, || {
-        write(state).map_err(|error| state_dir::explain_io_error(state, error))
-    })
 }

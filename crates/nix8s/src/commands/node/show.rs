@@ -7,6 +7,8 @@ use clap_complete::engine::ArgValueCandidates;
 use nix8s_core::model::Machine;
 use nix8s_core::planner::plan::Wait;
 use nix8s_core::state::event::Event;
+use nix8s_core::state::request::Request;
+use nix8s_core::state::request::Work;
 use nix8s_engine::port::Store;
 use nix8s_engine::state::layout;
 use nix8s_engine::state::newest_events::NewestEvents;
@@ -24,6 +26,7 @@ use crate::json::machines::NodeShowOutput;
 use crate::operations::health::HealthArgs;
 use crate::operations::health::HealthAsker;
 use crate::operations::health::print_not_asked;
+use crate::operations::requests::was_removed;
 use crate::output::Detail;
 use crate::output::Format;
 use crate::output::Paint;
@@ -31,6 +34,7 @@ use crate::output::escape_controls;
 use crate::report::event;
 use crate::report::health;
 use crate::report::json::VERSION;
+use crate::report::requests::describe_requests;
 use crate::report::status;
 use crate::report::waits;
 
@@ -73,17 +77,19 @@ pub fn run(cx: &Cx<'_>, args: &ShowArgs) -> Result<Exit, CliError> {
     let store = &*found.cluster.state;
     let config = store.read(&layout::config_path(&found.machine)).map_err(unreadable)?;
     let config: Option<StoredConfig> = config.and_then(|bytes| serde_json::from_slice(&bytes).ok());
-    let marked = store.read(&layout::delete_marker_path(&found.machine)).map_err(unreadable)?.is_some();
-    let history =
-        state_dir::read_history(&found.cluster.state)?.machines.remove(&found.machine).unwrap_or_default();
-    let mut asked = Vec::new();
-    asked.extend(history.rebuild.then(|| {
-        let by = history
-            .rebuild_by
-            .map_or_else(String::new, |action| format!(", with action {}", action.as_str()));
-        format!("the next apply deploys the machine's system again{by}")
-    }));
-    asked.extend(history.reinstall.map(|_| "the next apply erases and reinstalls the machine".to_owned()));
+    let requests: Vec<&Request> =
+        found.overview.requests.iter().filter(|request| request.subject.machine == found.machine).collect();
+    let mut marked = was_removed(&found)?
+        || store.exists(&layout::delete_marker_path(&found.machine)).map_err(unreadable)?;
+    let (mut rebuild, mut reinstall) = (None, None);
+    for request in requests.iter().filter(|request| request.counts_here()) {
+        match request.work {
+            Work::Remove { .. } => marked = true,
+            Work::Rebuild { action } => rebuild = Some(action),
+            Work::Reinstall { scope } => reinstall = Some(scope),
+            Work::Renew | Work::Reboot { .. } => {}
+        }
+    }
     let is_about_others = |event: &Event| event::find_machine(&event.what) != Some(&found.machine);
     let events = NewestEvents::open(store)
         .map_err(unreadable)?
@@ -102,9 +108,10 @@ pub fn run(cx: &Cx<'_>, args: &ShowArgs) -> Result<Exit, CliError> {
             problems: health::list_problems_near(&found.overview, &found.machine),
             configured: config.map(|config| config.machine),
             marked_for_removal: marked,
-            rebuild: history.rebuild,
-            action: history.rebuild_by,
-            reinstall: history.reinstall,
+            rebuild: rebuild.is_some(),
+            action: rebuild.flatten(),
+            reinstall,
+            requests,
             waits,
             events: &newest,
         }),
@@ -113,8 +120,7 @@ pub fn run(cx: &Cx<'_>, args: &ShowArgs) -> Result<Exit, CliError> {
             cx.out.print_report(&render_machine(
                 &found,
                 machine.as_ref(),
-                marked,
-                &asked,
+                &requests,
                 &waits,
                 &newest,
                 cx.out.paint,
@@ -153,8 +159,7 @@ fn describe_health(found: &RecordedMachine) -> Vec<(&'static str, String)> {
 fn render_machine(
     found: &RecordedMachine,
     machine: Option<&Machine>,
-    marked: bool,
-    asked: &[String],
+    requests: &[&Request],
     waits: &[&Wait],
     events: &[Event],
     paint: Paint,
@@ -189,15 +194,9 @@ fn render_machine(
     if let Some(version) = &is.version {
         line("version", version.to_string());
     }
-    for text in asked {
-        line("requested", text.clone());
-    }
-    if marked {
-        line(
-            "removal",
-            "requested: `nix8s apply` removes the machine, `nix8s node delete --cancel` cancels the removal"
-                .to_owned(),
-        );
+    for request in requests {
+        let text = describe_requests([*request]).concat();
+        line("request", format!("{text}. To cancel, run `{} --cancel`", request.format_command()));
     }
     for error in &is.errors {
         line("failed", format!("{} ({}x): {}", error.step.as_str(), error.count, error.message));

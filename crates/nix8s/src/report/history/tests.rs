@@ -11,6 +11,7 @@ fn log(run: &str, whats: Vec<(i64, What)>) -> Vec<Event> {
         seq: 1,
         at: Timestamp::from_second(at).unwrap(),
         run: run.to_owned(),
+        author: None,
         what,
     };
     whats.into_iter().map(event).collect()

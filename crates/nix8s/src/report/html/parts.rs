@@ -35,6 +35,7 @@ use crate::report::html::render_prose;
 use crate::report::names;
 use crate::report::names::compare_naturally;
 use crate::report::names::pluralise;
+use crate::report::requests::describe_requests;
 use crate::report::status;
 use crate::report::status::is_outdated;
 use crate::report::waits as grouped;
@@ -64,6 +65,10 @@ pub fn render_waits(overview: &Overview) -> Markup {
     let mut groups = grouped::describe_groups(&waits);
     groups.sort_by_key(|(wait, _)| !grouped::needs_user(wait));
     html! {
+        @if !overview.requests.is_empty() {
+            h2 { "Requests" }
+            ul.list { @for line in describe_requests(&overview.requests) { li { (render_prose(&line)) } } }
+        }
         @if !groups.is_empty() { h2 { "Waiting for" } }
         ul.list {
             @for (wait, sentence) in groups.iter().take(LIST_MAX) {

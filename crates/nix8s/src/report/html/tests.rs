@@ -52,6 +52,7 @@ fn events(message: &str) -> Vec<Event> {
         seq: 1,
         at: jiff::Timestamp::from_second(1_767_225_600_i64 + at).unwrap(),
         run: "r1".to_owned(),
+        author: None,
         what,
     };
     whats.into_iter().map(event).collect()

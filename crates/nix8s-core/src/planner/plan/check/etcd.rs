@@ -76,7 +76,7 @@ impl Check<'_> {
                 let was_member = [Transition::Join, Transition::Delete]
                     .iter()
                     .any(|it| known.transitions.contains_key(it));
-                was_member && !known.delete && !known.removed && !known.left_behind
+                was_member && !known.is_leaving() && !known.removed && !known.left_behind
             })
         };
         let mut configured = self.cluster.managed_control_planes().map(|machine| &machine.name);

@@ -74,7 +74,7 @@ impl Check<'_> {
     }
 
     fn changes_role(&self, name: &MachineName) -> bool {
-        let leaves = self.seen.history.machines.get(name).is_some_and(|p| p.delete);
+        let leaves = self.seen.history.machines.get(name).is_some_and(|p| p.is_leaving());
         match (self.cluster.machines.get(name), self.node(name)) {
             (Some(machine), Some(node)) => {
                 !leaves && (machine.role == Role::ControlPlane) != node.control_plane

@@ -31,7 +31,7 @@ impl Check<'_> {
                     .history
                     .machines
                     .get(machine)
-                    .is_some_and(|known| known.lost || known.must_stay_off())
+                    .is_some_and(|known| known.is_declared_lost() || known.must_stay_off())
             {
                 self.report_violation(Rule::OneCluster, &step.id, format!("{machine} was declared lost"));
             }

@@ -55,7 +55,7 @@ pub(super) fn count_failed_machines(cluster: &Cluster, seen: &Observed) -> u32 {
     let Some(wanted) = seen.wanted.as_option() else { return 0 };
     let failed = seen.history.machines.iter().filter(|(name, history)| {
         cluster.machines.contains_key(*name)
-            && !history.delete
+            && !history.is_leaving()
             && !history.removed
             && wanted.get(*name).is_some_and(|w| history.bad.contains_key(&w.path))
     });

@@ -13,6 +13,8 @@ use crate::model::MachineName;
 use crate::model::Reboot;
 use crate::state::history::MachineHistory;
 use crate::state::observed::NodeState;
+use crate::state::request::RequestKind;
+use crate::state::request::Work;
 use crate::state::roster::Standing;
 
 use crate::state::observed::ObservedMachine;
@@ -56,7 +58,10 @@ impl<'a> Facts<'a> {
     /// Chooses how a new system is activated: with the action that the user has requested, or else with the configured action.
     /// With `upgrade.reboot: always`, `boot` is the same as a switch.
     fn choose_action(&self, machine: Option<&Machine>, history: &MachineHistory) -> Action {
-        let asked = history.rebuild_by.filter(|_| history.rebuild);
+        let asked = match self.find_rebuild(history) {
+            Some(Work::Rebuild { action }) => *action,
+            _ => None,
+        };
         let action = asked.or_else(|| machine.map(|m| m.action)).unwrap_or_default();
         if action == Action::Boot && self.cluster.upgrade.reboot == Reboot::Always {
             return Action::Switch;
@@ -64,13 +69,20 @@ impl<'a> Facts<'a> {
         action
     }
 
+    /// The requested rebuild, which is meant for `apply`. Its action must not turn a rollback into a test.
+    fn find_rebuild<'h>(&self, history: &'h MachineHistory) -> Option<&'h Work> {
+        history
+            .find_request(RequestKind::Rebuild)
+            .filter(|_| self.approval.task.is_none())
+            .map(|request| &request.work)
+    }
+
     fn find_held_action(&self, view: &MachineFacts<'_>) -> Option<Action> {
-        let wanted = view.wanted?;
+        let wanted = view.wanted.filter(|_| self.find_rebuild(view.history).is_none())?;
         let asked =
             view.history.held.as_ref().filter(|held| held.system == wanted.path).map(|held| held.action);
         // The new system is already the boot default, but only a reboot can activate it, and `upgrade.reboot` is `never`.
         let is_left_at_that = self.cluster.upgrade.reboot == Reboot::Never
-            && !view.history.rebuild
             && !view.has_unconfirmed_switch()
             && view.running_system().is_some_and(|running| running.path != wanted.path)
             && view.probe.is_some_and(|probe| probe.boots.as_ref() == Some(&wanted.path));
@@ -100,7 +112,7 @@ impl<'a> Facts<'a> {
             return ChangeClass::Same;
         }
         let boots = view.probe.and_then(|probe| probe.boots.as_ref());
-        let asked = view.history.rebuild
+        let asked = self.find_rebuild(view.history).is_some()
             || boots.is_some_and(|boots| *boots != wanted.path && !view.has_unconfirmed_switch());
         let class = classify_change(running, wanted).max(if asked {
             ChangeClass::InPlace

@@ -22,6 +22,7 @@ use crate::state::observed::Os;
 use crate::state::observed::Probe;
 use crate::state::observed::SshReachability;
 use crate::state::observed::System;
+use crate::state::request::RequestKind;
 use crate::state::roster::Standing;
 
 /// What is known of one machine: its configuration, its observed state and its history.
@@ -150,13 +151,14 @@ impl<'a> MachineFacts<'a> {
 
     /// The ID of the current boot, if the user has requested a reboot that has not happened yet.
     pub fn find_boot_to_end(&self) -> Option<&'a str> {
-        let (request, boot) = (self.history.reboot.as_ref()?, self.probe?.boot_id.as_deref()?);
-        request.boot.as_deref().is_none_or(|begun| begun == boot).then_some(boot)
+        let (request, boot) =
+            (self.history.find_request(RequestKind::Reboot)?, self.probe?.boot_id.as_deref()?);
+        request.begun.as_deref().is_none_or(|begun| begun == boot).then_some(boot)
     }
 
     /// Whether a requested reboot has happened, or may be happening now, and the health checks have not run since.
     pub fn has_unchecked_reboot(&self) -> bool {
-        self.history.reboot.as_ref().is_some_and(|request| request.boot.is_some())
+        self.history.find_request(RequestKind::Reboot).is_some_and(|request| request.begun.is_some())
             && self.find_boot_to_end().is_none()
     }
 

@@ -71,7 +71,7 @@ pub fn classify_machine(view: &MachineFacts<'_>, class: ChangeClass, cx: &Facts<
     let Some(machine) = view.machine else { return Situation::Leave };
     match view.standing {
         Standing::Leaving | Standing::Lost | Standing::MissingFromCheckout => return Situation::Leave,
-        Standing::LeftBehind if view.history.delete => return Situation::Leave,
+        Standing::LeftBehind if view.history.is_leaving() => return Situation::Leave,
         Standing::Removed => return Situation::Away,
         Standing::Member | Standing::Joining | Standing::Returning | Standing::LeftBehind => {}
     }
@@ -297,7 +297,7 @@ pub fn find_missing_release<'a>(view: &MachineFacts<'a>) -> Option<&'a str> {
 fn classify_member(view: &MachineFacts<'_>, class: ChangeClass, cx: &Facts<'_>) -> Situation {
     let Some(machine) = view.machine else { return Situation::Leave };
     // `--erase` only approves what is needed; `node reinstall` requests an installation.
-    if cx.approved_erase_scope(view.name).is_some() && view.history.reinstall.is_some() {
+    if cx.approved_erase_scope(view.name).is_some() && view.history.find_requested_erasure().is_some() {
         return classify_by_erase_approval(view, cx, Situation::Same);
     }
     let may_be_member = view.node == NodeState::Unknown

@@ -15,6 +15,7 @@ use crate::secret::user_files::digest_machine;
 use crate::state::effect::Cause;
 use crate::state::effect::Effect;
 use crate::state::effect::EffectKind;
+use crate::state::request::RequestKind;
 
 /// The minimum time before a renewal that did not help is repeated.
 const RENEWAL_RETRY_DELAY: SignedDuration = SignedDuration::from_hours(24);
@@ -40,7 +41,7 @@ pub fn find_certificate_expiry(cx: &Machines<'_>, view: &MachineView<'_>) -> Opt
 /// time.
 pub fn is_renewal_due(cx: &Machines<'_>, view: &MachineView<'_>) -> bool {
     // A kubeadm worker reports no expiry date, because its kubelet renews the certificate.
-    if view.history.renew {
+    if view.history.has_request(RequestKind::Renew) {
         return view.probe.is_some();
     }
     let Some(end) = find_certificate_expiry(cx, view) else { return false };

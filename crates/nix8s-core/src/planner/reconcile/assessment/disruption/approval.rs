@@ -81,7 +81,7 @@ pub(super) fn check_user_approval(cx: &Machines<'_>, c: &Candidate<'_, '_>) -> O
         && view.probe.is_some_and(|probe| probe.os.nixos_release().is_some())
         && !view.is_other_hardware()
     {
-        return Some(match view.history.replace {
+        return Some(match view.history.is_being_replaced() {
             true => Reason::ReplacedAnswers { name },
             false => Reason::LostAnswers { name },
         });

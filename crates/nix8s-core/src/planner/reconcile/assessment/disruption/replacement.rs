@@ -12,7 +12,7 @@ use crate::planner::reconcile::assessment::situation::find_other_member;
 
 /// Makes a removal wait until the replacement has joined. Members that the user has marked with `node delete` do not wait.
 pub(super) fn await_replacement(cx: &Machines<'_>, c: &Candidate<'_, '_>) -> Option<Reason> {
-    let leaves = |view: &MachineView<'_>| view.situation == Situation::Leave && !view.history.delete;
+    let leaves = |view: &MachineView<'_>| view.situation == Situation::Leave && !view.history.is_leaving();
     if c.kind != Disruption::Leave || c.begun || !leaves(c.view) || !is_node_ready(c.view) {
         return None;
     }
