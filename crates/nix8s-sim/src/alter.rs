@@ -245,3 +245,14 @@ pub fn repair_machine(world: &mut World, name: &MachineName) {
     }
     world.reconnect(name);
 }
+
+/// The cluster in the identity marks that [`toggle_other_cluster`] writes.
+pub const OTHER_CLUSTER: &str = "other";
+
+/// Lets a member's address lead to a machine of another cluster, or to the member again. Only the identity mark differs.
+pub fn toggle_other_cluster(world: &mut World, name: &MachineName) {
+    let own = world.fleet.name.to_string();
+    if let Some(mark) = world.host_mut(name).and_then(|host| host.installed.as_mut()?.mark.as_mut()) {
+        mark.cluster = if mark.cluster == own { OTHER_CLUSTER.to_owned() } else { own };
+    }
+}

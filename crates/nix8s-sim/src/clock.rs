@@ -2,6 +2,8 @@
 
 mod paced;
 
+use std::sync::atomic::AtomicI64;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use async_trait::async_trait;
@@ -19,7 +21,7 @@ pub const PACE: f64 = 60.0;
 /// The simulated clock.
 #[derive(Debug)]
 pub struct SimClock {
-    base: Ms,
+    base: AtomicI64,
     start: Instant,
     paced: Option<Paced>,
 }
@@ -29,13 +31,18 @@ impl SimClock {
     /// paused.
     pub fn new(base: Ms, pace: Option<f64>) -> Self {
         let paced = pace.map(|pace| Paced::new(PACE * pace.clamp(0.001, 1_000_000.0)));
-        Self { base, start: Instant::now(), paced }
+        Self { base: base.into(), start: Instant::now(), paced }
     }
 
     /// The current time.
     pub fn now_ms(&self) -> Ms {
         let jumped = || (self.start.elapsed().as_secs_f64() * 1000.0).round() as Ms;
-        self.base + self.paced.as_ref().map_or_else(jumped, Paced::elapsed)
+        self.base.load(Ordering::Relaxed) + self.paced.as_ref().map_or_else(jumped, Paced::elapsed)
+    }
+
+    /// Sets the clock ahead, without ending any wait.
+    pub(crate) fn jump(&self, ms: Ms) {
+        self.base.fetch_add(ms, Ordering::Relaxed);
     }
 
     /// Waits for a number of virtual milliseconds.

@@ -141,6 +141,18 @@ impl Journal {
         Ok(())
     }
 
+    /// Lets another process use the file while `wait` runs, and then reads the world again. Returns whether the file has changed.
+    pub(crate) fn lend(&mut self, world: &mut World, wait: impl FnOnce()) -> io::Result<bool> {
+        let path = self.dir.join(FILE);
+        let before = std::fs::read(&path)?;
+        wait();
+        let mut returned = Self::read(&self.dir, &world.fleet)?.ok_or(io::ErrorKind::NotFound)?;
+        std::mem::swap(&mut returned.check, &mut world.check);
+        *world = returned;
+        let has_changed = std::fs::read(&path)? != before;
+        self.compact(world).map(|()| has_changed)
+    }
+
     /// Fails if a change could not be written.
     pub(crate) fn ensure_written(&self) -> io::Result<()> {
         match &self.broken {

@@ -16,6 +16,9 @@ use crate::journal::Journal;
 use crate::world::Ms;
 use crate::world::World;
 
+/// How long a process works before another process gets the world. The Lease is renewed once in that time.
+const TURN: Ms = 10_000;
+
 /// The shared state of the ports.
 pub struct Shared {
     pub(crate) clock: Arc<SimClock>,
@@ -95,6 +98,31 @@ impl Shared {
     pub(crate) fn compact(&self) -> std::io::Result<()> {
         let world = lock_ignoring_poison(&self.world);
         self.journal.as_ref().map_or(Ok(()), |journal| lock_ignoring_poison(journal).compact(&world))
+    }
+
+    /// Stops this process until it gets SIGCONT, and continues in the world as another process has left it. Returns whether the
+    /// world has changed.
+    pub(crate) fn suspend(&self) -> std::io::Result<bool> {
+        let Some(journal) = &self.journal else { return Ok(false) };
+        self.with_world(|_| ());
+        let has_changed =
+            lock_ignoring_poison(journal).lend(&mut lock_ignoring_poison(&self.world), || {
+                let _ =
+                    rustix::process::kill_process(rustix::process::getpid(), rustix::process::Signal::STOP);
+            })?;
+        // As on a laptop that wakes up, the time of day jumps, and the timers do not. A single turn is the same time for both processes.
+        let missed = lock_ignoring_poison(&self.world).now - self.clock.now_ms();
+        if missed > TURN {
+            self.clock.jump(missed);
+        }
+        Ok(has_changed)
+    }
+
+    /// Shares the world with another process until that process has ended. The task ends with the runtime.
+    pub(crate) async fn take_turns(self: Arc<Self>) {
+        while self.suspend().expect("the other process has returned the world") {
+            self.clock.sleep_ms(TURN).await;
+        }
     }
 
     /// Waits for a time. Never returns after the process was killed.

@@ -52,7 +52,9 @@ impl Store for SimStore {
             // The write below has one kill point before it, and one after it.
             Some(StepFaultKind::KillAfter) => self.shared.revive(Death::Kill(1)),
             Some(StepFaultKind::KillBefore) => self.shared.revive(Death::Kill(2)),
-            Some(StepFaultKind::MissApi | StepFaultKind::Silence) | None => {}
+            Some(StepFaultKind::SuspendBefore | StepFaultKind::SuspendAfter) => drop(self.shared.suspend()?),
+            Some(StepFaultKind::TakeTurns) => drop(tokio::spawn(Arc::clone(&self.shared).take_turns())),
+            Some(StepFaultKind::MissApi | StepFaultKind::Silence | StepFaultKind::Death(_)) | None => {}
         }
         let appended = self.write_with_faults(|| self.inner.append(events));
         // A write that was reported as failed may have succeeded: then the next run reads it.

@@ -237,7 +237,7 @@ impl World {
             let has_answered = check.answered.get(&host.name).is_some_and(|at| *at >= check.run_since);
             let runs = host.kube.active && host.kube.datastore.is_none() && host.is_reachable(self.now);
             // A machine with another mainboard may be a clone, so a shutdown leaves it running and reports it.
-            let is_recognised = is_its(host) && !host.uuid.starts_with("board-");
+            let is_recognised = is_its(host) && !self.has_unaccepted_mainboard(host);
             // The join of a killed run may arrive after the observation. The next round cleans that worker.
             let was_seen = has_answered && !check.reported_unjoined.contains(&host.name);
             runs && was_seen && is_recognised && !check.trouble.contains_key(&host.name)
@@ -246,6 +246,11 @@ impl World {
         if let Some(worker) = worker.filter(|_| holds) {
             self.record_violation("r8", name, format!("a control plane was cleaned before {worker}"));
         }
+    }
+
+    /// Whether a machine has a new mainboard, and the user has not run `node accept` since.
+    pub(crate) fn has_unaccepted_mainboard(&self, host: &Host) -> bool {
+        host.uuid.starts_with("board-") && !self.common.accepted_mainboards.contains(&host.uuid)
     }
 
     /// Whether the user asked to remove a member, or the member is no longer configured.

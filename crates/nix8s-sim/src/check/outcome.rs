@@ -5,6 +5,7 @@ use nix8s_core::model::MachineName;
 use nix8s_core::state::observed::Cordon;
 
 use crate::world::World;
+use crate::world::host::Running;
 
 impl World {
     /// Checks that every acknowledged write survives when nix8s deletes the etcd data of a machine. A client writes once a second
@@ -20,8 +21,14 @@ impl World {
             .map(|other| self.find_log_end(other))
             .max()
             .flatten();
-        let scope = self.check.approval.as_ref().and_then(|approval| approval.erase.get(name).copied());
-        let is_given_up = self.hosts[name].kube.is_given_up || scope > Some(EraseScope::System);
+        // nix8s offers `--erase NODE:foreign` for data that another system hides. `all` is about the data disks, and gives up no writes.
+        let is_named = self
+            .check
+            .approval
+            .as_ref()
+            .is_some_and(|approval| approval.erase.get(name) == Some(&EraseScope::Foreign));
+        let host = &self.hosts[name];
+        let is_given_up = host.kube.is_given_up || (is_named && host.os != Running::NixOs);
         if self.find_log_end(name) > elsewhere && !is_given_up {
             self.record_violation("r23", name, "acknowledged writes were lost with its etcd data".to_owned());
         }

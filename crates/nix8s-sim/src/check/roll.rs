@@ -249,7 +249,7 @@ impl World {
             && node.cordon() != Cordon::Foreign
             && machine.is_some_and(|m| !m.skip && m.mac.is_none_or(|mac| host.macs.contains(&mac)))
             // Changed hardware may have to be accepted or named first.
-            && !host.uuid.starts_with("board-")
+            && !self.has_unaccepted_mainboard(host)
             && host.disks.iter().all(|disk| !disk.data || disk.content != crate::world::host::Content::Empty)
             && machine.is_some_and(|m| m.disks.data.len() == host.disks.iter().filter(|disk| disk.data).count())
             && !self.is_leaving(name)

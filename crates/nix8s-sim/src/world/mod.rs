@@ -157,6 +157,9 @@ pub struct Common {
     /// The first violation of a safety rule. It is stored, because the process that caused it may be killed before it can report it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub violation: Option<String>,
+    /// The UUIDs of the new mainboards that the user has accepted. Only the explorer sees that command, and writes this set.
+    #[serde(default)]
+    pub accepted_mainboards: BTreeSet<String>,
 }
 
 /// The key of a record in the journal.

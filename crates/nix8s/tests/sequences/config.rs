@@ -10,6 +10,9 @@ use crate::sequence::Shape;
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Config {
     kubeadm: bool,
+    pub default_policy: bool,
+    /// The members that do not have the role which their names suggest.
+    other_role: BTreeSet<String>,
     pub version: String,
     pub members: BTreeSet<String>,
     pub skipped: BTreeSet<String>,
@@ -35,7 +38,13 @@ impl Config {
             .map(|number| format!("cp{number}"))
             .chain(["w1", "w2"].map(str::to_owned))
             .collect();
-        Self { kubeadm: shape.kubeadm, version: "1.35".to_owned(), members, ..Self::default() }
+        Self {
+            kubeadm: shape.kubeadm,
+            default_policy: shape.default_policy,
+            version: "1.35".to_owned(),
+            members,
+            ..Self::default()
+        }
     }
 
     pub fn edit(&mut self, words: &[&str]) {
@@ -53,14 +62,16 @@ impl Config {
             ["add-control-planes"] => self.members.extend(["cp4", "cp5"].map(str::to_owned)),
             ["skip", member] => _ = self.skipped.insert((*member).to_owned()),
             // A configuration without a control plane is not valid.
-            ["drop", member]
-                if self.members.iter().any(|other| other != member && other.starts_with("cp")) =>
-            {
-                _ = self.members.remove(*member);
-            }
-            ["drop", _] => {}
+            ["drop" | "role", member]
+                if !self.members.iter().any(|other| other != member && self.is_control_plane(other)) => {}
+            ["drop", member] => _ = self.members.remove(*member),
+            ["role", member] => _ = self.other_role.insert((*member).to_owned()),
             _ => panic!("there is no edit {words:?}"),
         }
+    }
+
+    pub fn is_control_plane(&self, member: &str) -> bool {
+        member.starts_with("cp") != self.other_role.contains(member)
     }
 
     pub fn render(&self) -> String {
@@ -101,11 +112,13 @@ impl Config {
             "boot": { "kernelParams": [format!("edit={}", self.kernel)] },
             "nixos": { "users": { "motd": format!("edit {}", self.setting) } },
         });
+        let policy =
+            if self.default_policy { json!({}) } else { json!({ "remove": true, "maxAffected": 20 }) };
         let document = json!({
             "nixpkgs": "nixos-26.11",
             "acknowledgedWarnings": ["N8S-0104"],
             "reconciler": { "interval": "3m" },
-            "policy": { "remove": true, "maxAffected": 20 },
+            "policy": policy,
             "nodes": { "machine": machine },
             "clusters": { "c": cluster },
         });
@@ -113,7 +126,8 @@ impl Config {
     }
 
     fn render_member(&self, name: &str) -> Value {
-        let (role, tens) = if name.starts_with("cp") { ("control-plane", 1) } else { ("worker", 2) };
+        let role = if self.is_control_plane(name) { "control-plane" } else { "worker" };
+        let tens = if name.starts_with("cp") { 1 } else { 2 };
         let host = format!("{tens}{}", &name[name.len() - 1..]);
         let power = json!({ "method": "redfish", "address": format!("https://10.9.0.{host}"), "username": "a", "password": "${secret:bmc}" });
         let mut member = json!({ "node": "machine", "role": role, "ip": format!("10.1.0.{host}"), "skip": self.skipped.contains(name), "power": power });

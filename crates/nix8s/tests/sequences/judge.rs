@@ -5,13 +5,16 @@ use std::collections::BTreeSet;
 
 use nix8s_core::model::MachineName;
 use nix8s_core::state::observed::Cordon;
+use nix8s_sim::alter::OTHER_CLUSTER;
+use nix8s_sim::world::Ms;
 use nix8s_sim::world::SECOND;
 use nix8s_sim::world::World;
-use nix8s_sim::world::host::Content;
 use nix8s_sim::world::host::Host;
 use nix8s_sim::world::host::Running;
+use nix8s_sim::world::host::SwitchState;
 use serde_json::Value;
 
+use crate::account::Account;
 use crate::action::APPLY;
 use crate::config::Config;
 use crate::play::Problem;
@@ -23,6 +26,8 @@ use crate::site::Site;
 pub struct Change<'c> {
     pub line: &'c str,
     pub config: &'c Config,
+    /// When the command began. `before` is later if the command was suspended.
+    pub began: Ms,
     pub site: &'c Site,
     pub answer: &'c Answer,
     pub before: &'c World,
@@ -32,8 +37,7 @@ pub struct Change<'c> {
 /// What the user has asked for so far, as the user remembers it.
 #[derive(Default)]
 pub struct Intent {
-    /// The machines that `node reinstall` has named, each with whether that was on the second computer.
-    reinstalled: BTreeSet<(MachineName, bool)>,
+    account: Account,
     /// The machines that `node delete` has named.
     deleted: BTreeSet<MachineName>,
     /// The deleted machines that a successful `apply` has removed since.
@@ -48,8 +52,28 @@ pub struct Intent {
     has_two_computers: bool,
 }
 
-fn require(holds: bool, problem: &str) -> Result<(), Problem> {
+pub fn require(holds: bool, problem: &str) -> Result<(), Problem> {
     if holds { Ok(()) } else { Err(problem.to_owned()) }
+}
+
+pub fn has_switched(before: &Host, after: &Host) -> bool {
+    after.switch.as_ref().is_some_and(|new| before.switch.as_ref().is_none_or(|old| old.nonce != new.nonce))
+}
+
+/// Whether a machine has changed in a way that time alone cannot explain.
+pub fn is_changed(before: &Host, after: &Host) -> bool {
+    let may_roll_back = before.switch.as_ref().is_some_and(|switch| switch.state == SwitchState::Unconfirmed);
+    let [old, new] =
+        [before, after].map(|host| host.installed.as_ref().map(|it| (&it.secrets, &it.procedure)));
+    has_switched(before, after)
+        || old != new
+        || before.disks != after.disks
+        || (before.kube.state.is_some() && after.kube.state.is_none())
+        || (before.boots != after.boots && before.power && after.power && !may_roll_back)
+}
+
+pub fn is_of_other_cluster(host: &Host) -> bool {
+    host.installed.iter().flat_map(|installed| &installed.mark).any(|mark| mark.cluster == OTHER_CLUSTER)
 }
 
 fn has_shared_record(host: &Host) -> bool {
@@ -65,16 +89,16 @@ impl Intent {
         change.after.common.violation.clone().map_or(Ok(()), Err)?;
         require(!change.answer.has_crashed, "nix8s has crashed")?;
         require(!change.answer.stderr.contains("bug in nix8s"), "the planner and its check disagree")?;
-        self.note_request(change)?;
+        self.account.judge(change)?;
+        self.note_request(change);
         self.judge_machines(change)?;
         judge_cluster(change)?;
         if change.answer.code == Some(0) { judge_success(change) } else { Ok(()) }
     }
 
-    fn note_request(&mut self, change: &Change<'_>) -> Result<(), Problem> {
+    fn note_request(&mut self, change: &Change<'_>) {
         let (words, has_succeeded) = (Vec::from_iter(change.line.split(' ')), change.answer.code == Some(0));
-        self.lost
-            .extend(words.windows(2).filter(|pair| pair[0] == "--lost").map(|pair| name_machine(pair[1])));
+        self.lost.extend(change.list_values("--lost").map(name_machine));
         self.deployed.take_if(|deployed| change.is_approved_apply() && deployed != change.config);
         self.has_two_computers |= change.site.elsewhere || (words[0] == "reset" && has_succeeded);
         // With the last copy of the shared record, each computer loses the decisions of the other.
@@ -82,15 +106,6 @@ impl Intent {
             (self.deleted, self.removed, self.is_held) = Default::default();
         }
         match words[..] {
-            ["node", "reinstall", member] => {
-                _ = self.reinstalled.insert((name_machine(member), change.site.elsewhere));
-            }
-            ["node", "reinstall", member, "--cancel" | "--undo"] if has_succeeded => {
-                require(
-                    self.reinstalled.remove(&(name_machine(member), change.site.elsewhere)),
-                    "false success: nothing was cancelled",
-                )?;
-            }
             ["node", "delete" | "replace", member, "--cancel"] if has_succeeded => {
                 self.deleted.remove(&name_machine(member));
                 self.removed.remove(&name_machine(member));
@@ -110,26 +125,29 @@ impl Intent {
             }
             _ => {}
         }
-        Ok(())
     }
 
     fn judge_machines(&self, change: &Change<'_>) -> Result<(), Problem> {
-        let read_nonce = |host: &Host| host.switch.as_ref().map(|switch| switch.nonce.clone());
         for (name, before) in &change.before.hosts {
             let Some(after) = change.after.hosts.get(name) else { continue };
-            let is_named = change.line.contains("--erase")
-                || self.reinstalled.contains(&(name.clone(), change.site.elsewhere));
+            let is_named = change
+                .list_values("--erase")
+                .any(|value| value.split(':').next().map(name_machine).as_ref() == Some(name));
+            let has_faults = change.after.common.faults_until > change.began;
+            require(
+                !is_of_other_cluster(before)
+                    || is_named
+                    || !is_changed(
+                        before,
+                        &Host { boots: if has_faults { before.boots } else { after.boots }, ..after.clone() },
+                    ),
+                "a machine of another cluster was changed",
+            )?;
             require(
                 before.disks == after.disks || change.is_approved_apply(),
                 "a machine was installed without an approved apply",
             )?;
-            // Adding a blank data disk to the configuration is the request to format that disk.
-            let is_erased = before
-                .disks
-                .iter()
-                .any(|disk| !(after.disks.contains(disk) || (disk.data && disk.content == Content::Empty)));
-            require(!is_erased || !before.lived || is_named, "a machine was erased without a request")?;
-            if after.switch.is_some() && read_nonce(before) != read_nonce(after) {
+            if has_switched(before, after) {
                 let read_version =
                     |world: &World, host: &Host| world.systems.get(host.running()?)?.system.version.clone();
                 let target = after
@@ -172,11 +190,35 @@ impl Intent {
 }
 
 impl Change<'_> {
-    fn is_approved_apply(&self) -> bool {
+    /// The values of a flag on the command line.
+    pub fn list_values(&self, flag: &str) -> impl Iterator<Item = &str> {
+        self.line
+            .split(' ')
+            .zip(self.line.split(' ').skip(1))
+            .filter(move |(word, _)| *word == flag)
+            .map(|(_, value)| value)
+    }
+
+    /// Whether the command has succeeded while all copies of the shared record were within reach.
+    pub fn has_shared_decision(&self) -> bool {
+        let is_readable = |host: &Host| {
+            host.os == Running::NixOs
+                && host.is_reachable(self.before.now)
+                && !is_of_other_cluster(host)
+                && !self.is_skipped(&host.name)
+        };
+        let mut holders = self.before.hosts.values().filter(|host| has_shared_record(host)).peekable();
+        self.answer.code == Some(0)
+            && !self.answer.stderr.contains("only on this computer")
+            && holders.peek().is_some()
+            && holders.all(is_readable)
+    }
+
+    pub fn is_approved_apply(&self) -> bool {
         self.line.starts_with(APPLY) || self.line == "run"
     }
 
-    fn is_skipped(&self, name: &MachineName) -> bool {
+    pub fn is_skipped(&self, name: &MachineName) -> bool {
         self.config.skipped.contains(&name.as_str()[2..])
     }
 }
@@ -191,7 +233,7 @@ fn judge_cluster(change: &Change<'_>) -> Result<(), Problem> {
             .common
             .backups
             .last()
-            .is_some_and(|backup| backup.manifest.at.as_millisecond() >= before.now);
+            .is_some_and(|backup| backup.manifest.at.as_millisecond() >= change.began);
         require(
             !has_removed || has_backup || !change.is_approved_apply(),
             "an etcd member was removed without a backup",
@@ -238,7 +280,7 @@ fn judge_success(change: &Change<'_>) -> Result<(), Problem> {
     }
     if *line == "rollback --yes" {
         let list: Value =
-            serde_json::from_str(&change.site.run("rollback --list", change.config, None).stdout).unwrap();
+            serde_json::from_str(&change.site.run("rollback --list", change.config).stdout).unwrap();
         let held = list["runs"].as_array().unwrap().iter().find(|run| run["held"] == true);
         for name in after
             .nodes
@@ -251,6 +293,8 @@ fn judge_success(change: &Change<'_>) -> Result<(), Problem> {
                 wanted.is_none() || wanted == runs.map(|path| path.as_str()),
                 "false success: a node runs another system",
             )?;
+            let boots = after.hosts[name].installed.as_ref().map(|installed| installed.default.as_str());
+            require(wanted.is_none() || wanted == boots, "false success: a node would boot another system")?;
         }
     }
     Ok(())

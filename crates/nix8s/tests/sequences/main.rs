@@ -2,10 +2,12 @@
 
 #![expect(clippy::unwrap_used, reason = "a test says by a panic that it failed")]
 
+mod account;
 mod action;
 mod config;
 mod judge;
 mod play;
+mod rival;
 mod search;
 mod sequence;
 mod settle;

@@ -2,6 +2,8 @@
 
 use nix8s_core::model::MachineName;
 use nix8s_sim::alter;
+use nix8s_sim::world::FOR_EVER;
+use nix8s_sim::world::Ms;
 use nix8s_sim::world::World;
 
 use crate::config::Config;
@@ -11,6 +13,7 @@ use crate::sequence::Fault;
 use crate::sequence::Move;
 use crate::sequence::Sequence;
 use crate::site::Answer;
+use crate::site::Process;
 use crate::site::Site;
 
 /// What has gone wrong. Sequences with the same text show the same bug.
@@ -27,6 +30,15 @@ pub struct Play<'s> {
     pub log: Vec<String>,
     /// The number of steps of the latest command.
     pub steps: u64,
+}
+
+/// A command that has begun.
+pub struct Job {
+    pub line: String,
+    config: Config,
+    elsewhere: bool,
+    began: Ms,
+    process: Process,
 }
 
 pub fn name_machine(member: &str) -> MachineName {
@@ -70,6 +82,14 @@ impl<'s> Play<'s> {
                 ["accident", "crash-etcd", member] => {
                     self.alter_world(alter::crash_etcd, &name_machine(member));
                 }
+                ["accident", "other-cluster", member] => {
+                    self.alter_world(alter::toggle_other_cluster, &name_machine(member));
+                }
+                ["accident", state @ ("offline" | "online")] => {
+                    let until = if state == "offline" { FOR_EVER } else { 0 };
+                    self.world.hosts.values_mut().for_each(|host| host.operator_cut = until);
+                    self.site.write_world(&self.world);
+                }
                 ["simulate", ..] => drop(self.run(part)?),
                 _ => {
                     let config = if *outdated { self.previous.clone() } else { self.config.clone() };
@@ -90,8 +110,57 @@ impl<'s> Play<'s> {
     }
 
     fn run_with(&mut self, line: &str, config: &Config, fault: Option<&Fault>) -> Result<Answer, Problem> {
-        let answer = self.site.run(line, config, fault);
+        let mut job = self.start_job(line, config, fault);
+        match self.take_turn(&mut job)? {
+            Some(answer) => Ok(answer),
+            None => self.add_rival(job, fault.unwrap()),
+        }
+    }
+
+    pub fn start_job(&self, line: &str, config: &Config, fault: Option<&Fault>) -> Job {
+        Job {
+            line: line.to_owned(),
+            config: config.clone(),
+            elsewhere: self.site.elsewhere,
+            began: self.world.now,
+            process: self.site.start(line, config, fault),
+        }
+    }
+
+    /// Lets a command work until it ends or suspends itself, and judges what it has done meanwhile.
+    pub fn take_turn(&mut self, job: &mut Job) -> Result<Option<Answer>, Problem> {
+        let Job { line, config, elsewhere, began, process } = job;
+        if self.site.elsewhere != *elsewhere {
+            self.site.move_to(*elsewhere);
+        }
+        let answer = process.take_turn();
         let before = std::mem::replace(&mut self.world, self.site.read_world());
+        answer.iter().for_each(|answer| self.log_answer(line, answer));
+        if line.starts_with("simulate") {
+            return Ok(answer);
+        }
+        let unfinished = Answer::default();
+        let change = Change {
+            line,
+            config,
+            began: *began,
+            site: self.site,
+            answer: answer.as_ref().unwrap_or(&unfinished),
+            before: &before,
+            after: &self.world,
+        };
+        self.intent.judge(&change)?;
+        if let Some(member) = line.strip_prefix("node accept ").filter(|_| change.has_shared_decision()) {
+            self.world
+                .common
+                .accepted_mainboards
+                .insert(self.world.hosts[&name_machine(member)].uuid.clone());
+            self.site.write_world(&self.world);
+        }
+        Ok(answer)
+    }
+
+    fn log_answer(&mut self, line: &str, answer: &Answer) {
         self.steps = answer.stdout.matches(r#""type":"step-started""#).count() as u64;
         self.log.push(format!(
             "$ nix8s {line}: {}",
@@ -106,16 +175,5 @@ impl<'s> Play<'s> {
         if std::env::var_os("NIX8S_SEQUENCE").is_some() {
             println!("$ nix8s {line}\n{}{}", answer.stdout, answer.stderr);
         }
-        if !line.starts_with("simulate") {
-            self.intent.judge(&Change {
-                line,
-                config,
-                site: self.site,
-                answer: &answer,
-                before: &before,
-                after: &self.world,
-            })?;
-        }
-        Ok(answer)
     }
 }

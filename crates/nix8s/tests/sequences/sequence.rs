@@ -13,6 +13,9 @@ use crate::action::APPLY;
 pub struct Shape {
     pub kubeadm: bool,
     pub control_planes: u8,
+    /// Whether the configuration has no `policy`, so that each removal needs an approval.
+    #[serde(default)]
+    pub default_policy: bool,
 }
 
 /// An action with its circumstances.
@@ -59,7 +62,11 @@ impl Shape {
 /// Draws two to four actions, with faults, a second computer and an outdated checkout.
 pub fn draw_sequence(seed: u64) -> Sequence {
     let random = &mut Random::new(seed, "sequence");
-    let shape = Shape { kubeadm: random.chance(400), control_planes: if random.chance(250) { 1 } else { 3 } };
+    let shape = Shape {
+        kubeadm: random.chance(400),
+        control_planes: if random.chance(250) { 1 } else { 3 },
+        default_policy: random.chance(500),
+    };
     let possible = ACTIONS.iter().filter(|(_, action)| shape.has_machines_of(action));
     let weighted: Vec<&str> = possible.flat_map(|(weight, action)| (0..*weight).map(|_| *action)).collect();
     let members = &["w1", "w2", "cp1", "cp2", "cp3"][..2 + usize::from(shape.control_planes)];
@@ -74,11 +81,11 @@ pub fn draw_sequence(seed: u64) -> Sequence {
         }
         let horizon = *random.pick(&[3, 10, 30]).unwrap();
         let fault = match random.between(0, 19) {
-            0..=6 => {
+            0..=8 => {
                 Some(Fault::AtStep(random.pick(&KINDS).unwrap().0.to_owned(), random.between(0, horizon)))
             }
-            7..=8 => Some(Fault::Kill(random.between(1, horizon * 30))),
-            9 => Some(Fault::Many),
+            9..=10 => Some(Fault::Kill(random.between(1, horizon * 30))),
+            11 => Some(Fault::Many),
             _ => None,
         };
         let outdated = has_edited && random.chance(350);
@@ -98,8 +105,9 @@ fn needs_apply(action: &str) -> bool {
 
 /// Every action on each of the small clusters. An action on one machine is tried on the first control plane and on a worker.
 fn list_actions(control_planes: u8) -> Vec<String> {
-    let possible =
-        ACTIONS.iter().filter(|(_, action)| Shape { kubeadm: false, control_planes }.has_machines_of(action));
+    let possible = ACTIONS.iter().filter(|(_, action)| {
+        Shape { kubeadm: false, control_planes, default_policy: false }.has_machines_of(action)
+    });
     let mut all: Vec<String> =
         possible.flat_map(|(_, action)| ["cp1", "w1"].map(|member| action.replace("NODE", member))).collect();
     all.dedup();
@@ -116,6 +124,7 @@ pub fn list_pairs() -> Vec<Sequence> {
                 let shape = Shape {
                     kubeadm: (row + column + usize::from(control_planes / 2)) % 2 == 0,
                     control_planes,
+                    default_policy: (row / 2 + column) % 2 == 0,
                 };
                 Sequence(shape, vec![Move::new(first), Move::new(second)])
             }));
@@ -131,7 +140,11 @@ pub fn list_single_actions() -> Vec<Sequence> {
             let action = if needs_apply(&action) { format!("{action}; {APPLY}") } else { action };
             // Only k3s has a token to rotate.
             Sequence(
-                Shape { kubeadm: row % 2 == 0 && !action.contains("token"), control_planes },
+                Shape {
+                    kubeadm: row % 2 == 0 && !action.contains("token"),
+                    control_planes,
+                    default_policy: false,
+                },
                 vec![Move::new(action)],
             )
         })

@@ -10,6 +10,7 @@ use nix8s_sim::alter;
 use nix8s_sim::world::host::Running;
 
 use crate::action::APPLY;
+use crate::judge::is_of_other_cluster;
 use crate::play::Play;
 use crate::play::Problem;
 use crate::play::name_machine;
@@ -68,6 +69,9 @@ impl Play<'_> {
     fn repair_hardware(&mut self) -> Result<(), Problem> {
         self.config.skipped.clear();
         for (name, host) in self.world.hosts.clone() {
+            if is_of_other_cluster(&host) {
+                self.alter_world(alter::toggle_other_cluster, &name);
+            }
             if host.operator_cut.max(host.peers_cut).max(host.full).max(host.skewed) > self.world.now {
                 self.alter_world(alter::repair_machine, &name);
             }
@@ -225,6 +229,7 @@ impl Play<'_> {
             Remedy::DeclareLost { machine } | Remedy::Replace { machine } if is_there(machine) => {
                 return None;
             }
+            Remedy::CancelRequest { .. } if line.starts_with(APPLY) => return None,
             Remedy::Apply
             | Remedy::Adopt
             | Remedy::Renumber { .. }
@@ -246,6 +251,12 @@ impl Play<'_> {
             }
             Remedy::TakePart { machine } => return Some(line.replace(&format!(" --lost {machine}"), "")),
             _ => match remedy.format_apply_flag() {
+                // One run may need several approvals.
+                Some(flag)
+                    if line.starts_with(APPLY) && !line.contains(&flag) && !line.contains("--erase") =>
+                {
+                    return Some(format!("{line} {flag}"));
+                }
                 Some(flag) => return Some(format!("{APPLY} {flag}")),
                 None => text.split_once("nix8s ").expect("all other remedies are commands").1,
             },

@@ -2,9 +2,12 @@
 
 use std::collections::BTreeMap;
 use std::fs;
+use std::io::Seek;
 use std::path::Path;
 use std::path::PathBuf;
+use std::process::Child;
 use std::process::Command;
+use std::process::ExitStatus;
 use std::process::Stdio;
 use std::sync::Arc;
 
@@ -14,6 +17,12 @@ use nix8s_core::planner::plan::Wait;
 use nix8s_sim::journal;
 use nix8s_sim::journal::Journal;
 use nix8s_sim::world::World;
+use rustix::process::Pid;
+use rustix::process::Signal;
+use rustix::process::WaitId;
+use rustix::process::WaitIdOptions;
+use rustix::process::kill_process;
+use rustix::process::waitid;
 use serde::Deserialize;
 use serde_json::Value;
 
@@ -34,6 +43,7 @@ pub struct Site {
 }
 
 /// What a command has answered.
+#[derive(Default)]
 pub struct Answer {
     /// `None` if the command was killed.
     pub code: Option<i32>,
@@ -67,7 +77,7 @@ impl Site {
             return config;
         }
         for (command, config) in [(APPLY, &first), ("backup now", &first), (APPLY, &config)] {
-            let answer = self.run(command, config, None);
+            let answer = self.run(command, config);
             assert_eq!(answer.code, Some(0), "{}", answer.stderr);
         }
         self.installed.insert(shape, read_files(self.root.path()));
@@ -92,7 +102,11 @@ impl Site {
         }
     }
 
-    pub fn run(&self, line: &str, config: &Config, fault: Option<&Fault>) -> Answer {
+    pub fn run(&self, line: &str, config: &Config) -> Answer {
+        self.start(line, config, None).take_turn().expect("only a fault suspends a command")
+    }
+
+    pub fn start(&self, line: &str, config: &Config, fault: Option<&Fault>) -> Process {
         fs::write(self.root.path().join("nix8s.json"), config.render()).unwrap();
         let mut command =
             Command::new(std::env::var_os("NIX8S_BINARY").unwrap_or(env!("CARGO_BIN_EXE_nix8s").into()));
@@ -113,7 +127,9 @@ impl Site {
             Some(Fault::Many) => command.args(["--faults", "many"]),
             None => &mut command,
         };
-        parse_answer(&command.output().unwrap())
+        let output = [(); 2].map(|()| tempfile::tempfile_in(self.root.path()).unwrap());
+        command.stdout(output[0].try_clone().unwrap()).stderr(output[1].try_clone().unwrap());
+        Process { child: command.spawn().unwrap(), output, is_stopped: false }
     }
 
     pub fn read_world(&self) -> World {
@@ -131,16 +147,47 @@ impl Site {
     }
 }
 
-fn parse_answer(output: &std::process::Output) -> Answer {
-    let [stdout, stderr] =
-        [&output.stdout, &output.stderr].map(|bytes| String::from_utf8_lossy(bytes).into_owned());
+/// A running command. Its output goes to files, because nothing reads a pipe while the command has its turn.
+pub struct Process {
+    child: Child,
+    output: [fs::File; 2],
+    is_stopped: bool,
+}
+
+impl Process {
+    /// Lets the command work until it ends; `None` if it has suspended itself instead.
+    pub fn take_turn(&mut self) -> Option<Answer> {
+        let pid = Pid::from_child(&self.child);
+        if self.is_stopped {
+            kill_process(pid, Signal::CONT).unwrap();
+        }
+        let options = WaitIdOptions::EXITED | WaitIdOptions::STOPPED | WaitIdOptions::NOWAIT;
+        self.is_stopped = waitid(WaitId::Pid(pid), options).unwrap().unwrap().stopped();
+        if self.is_stopped {
+            return None;
+        }
+        let output = self
+            .output
+            .each_mut()
+            .map(|file| file.rewind().and_then(|()| std::io::read_to_string(file)).unwrap());
+        Some(parse_answer(self.child.wait().unwrap(), output))
+    }
+}
+
+impl Drop for Process {
+    fn drop(&mut self) {
+        let _ = self.child.kill().and_then(|()| self.child.wait());
+    }
+}
+
+fn parse_answer(status: ExitStatus, [stdout, stderr]: [String; 2]) -> Answer {
     let last: Vec<Value> =
         stdout.lines().rev().take(2).filter_map(|line| serde_json::from_str(line).ok()).collect();
     let list = |pointer| last.iter().filter_map(move |line| line.pointer(pointer)?.as_array()).flatten();
-    let signal = std::os::unix::process::ExitStatusExt::signal(&output.status);
+    let signal = std::os::unix::process::ExitStatusExt::signal(&status);
     Answer {
-        code: output.status.code(),
-        has_crashed: output.status.code() == Some(101) || signal.is_some_and(|signal| signal != 9),
+        code: status.code(),
+        has_crashed: status.code() == Some(101) || signal.is_some_and(|signal| signal != 9),
         waits: list("/waits").map(|wait| Wait::deserialize(wait).unwrap()).collect(),
         remedies: list("/error/remedies").map(|remedy| Remedy::deserialize(remedy).unwrap()).collect(),
         stdout,

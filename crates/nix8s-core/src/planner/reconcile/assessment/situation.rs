@@ -150,13 +150,14 @@ fn postpone_erasure(view: &MachineFacts<'_>, cx: &Facts<'_>) -> Option<Situation
 }
 
 /// Whether another system may hide the data of a control plane that this computer has never seen join, while no etcd member could tell.
-/// The disks may just as well be left over from a destroyed cluster, so `--erase NODE:foreign` gives them up.
+/// The disks may just as well be left over from a destroyed cluster, so `--erase NODE:foreign` gives them up. A user who says `all`
+/// may only mean the data disks.
 pub fn may_hide_unrecorded_data(view: &MachineFacts<'_>, cx: &Facts<'_>) -> bool {
     let is_hidden = view.probe.is_some_and(|probe| {
         !matches!(probe.os, Os::NixOs { .. }) && probe.mark.as_ref().is_some_and(|mark| mark.booted)
     });
     let is_given_up =
-        view.standing.is_gone() || cx.approved_erase_scope(view.name) > Some(EraseScope::System);
+        view.standing.is_gone() || cx.approved_erase_scope(view.name) == Some(EraseScope::Foreign);
     is_hidden
         && !is_given_up
         && view.has_our_mark(cx.cluster)
