@@ -38,6 +38,8 @@ pub struct Guard<'p> {
 pub struct Conditions {
     /// No other run has taken over.
     pub lease: bool,
+    /// No computer has cancelled the removal or the reinstallation that the step belongs to.
+    pub request: bool,
     /// The machine answers.
     pub answers: bool,
     /// The node is still cordoned.
@@ -111,14 +113,21 @@ impl<'p> Guard<'p> {
         let restart = Conditions { answers: true, vote: Some(Vote::Update), ..lease };
         let row = match checks {
             Checks::None => return Conditions::default(),
-            Checks::Lease => return lease,
+            Checks::Lease => {
+                let request = matches!(effect, Effect::Install { .. } | Effect::DeleteNode { .. });
+                return Conditions { request, ..lease };
+            }
             _ if self.stops_cluster => return lease,
             Checks::Cordon => Conditions { cordon, ..lease },
             Checks::Restart => restart,
             Checks::Stop => Conditions { cordon, copies: Some(Absence::Temporary), ..restart },
-            Checks::Remove => {
-                Conditions { cordon, vote: Some(Vote::Removal), copies: Some(Absence::Permanent), ..restart }
-            }
+            Checks::Remove => Conditions {
+                cordon,
+                vote: Some(Vote::Removal),
+                request: true,
+                copies: Some(Absence::Permanent),
+                ..restart
+            },
         };
         match effect {
             Effect::Cordon { .. } => Conditions { cordon: false, ..row },
@@ -143,6 +152,7 @@ impl Conditions {
         let vote = Some(if live { Vote::LiveRollback } else { Vote::Repair });
         Self {
             lease: true,
+            request: false,
             answers: true,
             cordon: !live,
             vote,

@@ -3,6 +3,8 @@
 use nix8s_core::model::Action;
 use nix8s_core::model::Distribution::K3s;
 use nix8s_core::model::EraseScope;
+use nix8s_core::planner::guard::Guard;
+use nix8s_core::planner::reconcile::forecast_steps;
 use nix8s_core::state::event::What;
 use nix8s_core::state::history::Fact;
 use nix8s_core::state::request::*;
@@ -146,4 +148,20 @@ fn the_pending_requests_of_earlier_releases_stay_open_until_any_computer_closes_
             assert_eq!(author.list_open(), [], "{event}");
         }
     }
+}
+
+#[test]
+fn the_last_check_before_an_erasure_includes_its_request() {
+    let mut world = ready(K3s, &["cp1", "w1"]);
+    world.request("w1", ERASE);
+    world.approval.erase.insert(name("w1"), EraseScope::System);
+    let plan = world.plan();
+    let forecast = forecast_steps(&world.cluster, world.seen.clone(), &plan, &world.approval);
+    let effects = plan.steps.iter().chain(&forecast).map(|step| &step.effect);
+    let checked =
+        effects.filter(|effect| Guard::new(&plan, &world.approval).select_conditions(effect).request);
+    assert_eq!(
+        Vec::from_iter(checked.map(|effect| effect.kind().as_str())),
+        ["clean", "delete-node", "install"]
+    );
 }

@@ -16,6 +16,8 @@ use nix8s_core::state::observed::Probe;
 
 use super::system::list_peers;
 use crate::observe::survey::probe_machine;
+use crate::sharing::fetch_open_requests;
+use crate::state::snapshot;
 use crate::world::World;
 
 /// How long the guard asks for a fact that is unknown. The previous step may have moved the API address, or restarted the API server.
@@ -24,11 +26,16 @@ const UNKNOWN_WAIT: Duration = Duration::from_secs(30);
 /// How long a rotation waits for etcd to become healthy, because no planner repeats the steps of a procedure.
 const ROTATION_WAIT: Duration = Duration::from_secs(300);
 
-/// The time limit for reading a Node, which leaves time for another attempt.
-const NODE_TIMEOUT: Duration = Duration::from_secs(10);
+/// The time limit for reading a Node or a shared record, which leaves time for another attempt.
+const READ_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Finds the reason why a step may not start now. Never returns if another run has taken over.
 pub async fn find_obstacle(world: &World, effect: &Effect, conditions: Conditions) -> Option<Reason> {
+    if conditions.request
+        && let Some(reason) = check_requests(world, effect.machine()?).await
+    {
+        return Some(reason);
+    }
     let began = world.ports.clock.now();
     loop {
         if conditions.lease {
@@ -48,10 +55,34 @@ pub async fn find_obstacle(world: &World, effect: &Effect, conditions: Condition
     }
 }
 
+/// Compares the requests from which the plan was made with those that all computers have now.
+async fn check_requests(world: &World, name: &MachineName) -> Option<Reason> {
+    let find_ended = async {
+        let known =
+            snapshot::read_history(&*world.ports.store)?.history.machines.remove(name).unwrap_or_default();
+        let mut planned = known.requests;
+        planned.retain(|request| request.counts_here() && request.work.kind().row().is_destructive);
+        if !planned.is_empty() {
+            let open = fetch_open_requests(world, READ_TIMEOUT).await?;
+            planned.retain(|request| {
+                !open.iter().any(|it| (&it.subject, &it.work) == (&request.subject, &request.work))
+            });
+        }
+        Ok::<_, std::io::Error>(planned.pop())
+    };
+    match find_ended.await {
+        Ok(ended) => Some(Reason::RequestHasEnded {
+            name: name.clone(),
+            noun: ended?.work.kind().row().noun.to_owned(),
+        }),
+        Err(error) => Some(Reason::StateIsUnknown { name: name.clone(), why: error.to_string() }),
+    }
+}
+
 /// Asks for the state of etcd last, so that this fact is the freshest.
 async fn check_machine(world: &World, name: &MachineName, conditions: Conditions) -> Option<Reason> {
     let node = match conditions.needs_node() {
-        true => world.call_api(NODE_TIMEOUT, world.ports.kube.get_node(name)).await.ok(),
+        true => world.call_api(READ_TIMEOUT, world.ports.kube.get_node(name)).await.ok(),
         false => None,
     };
     let node = match &node {

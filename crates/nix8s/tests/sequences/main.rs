@@ -15,9 +15,13 @@ mod site;
 
 use nix8s_sim::random::Random;
 
+use crate::action::APPLY;
 use crate::play::Play;
+use crate::play::name_machine;
 use crate::search::assert_all_pass;
+use crate::sequence::Fault;
 use crate::sequence::Sequence;
+use crate::sequence::Shape;
 use crate::site::Site;
 
 fn read_number(variable: &str, default: u64) -> u64 {
@@ -82,4 +86,26 @@ fn earlier_findings_stay_fixed() {
     let lines = std::env::var("NIX8S_SEQUENCE").unwrap_or_else(|_| include_str!("found.jsonl").to_owned());
     let sequences = lines.lines().map(|line| serde_json::from_str(line).unwrap());
     assert_all_pass(&Vec::from_iter(sequences));
+}
+
+#[test]
+fn a_removal_that_is_cancelled_during_the_drain_does_not_happen() {
+    let site = &mut Site::new();
+    for (request, elsewhere) in
+        [("node delete w1", true), ("node reinstall w1", true), ("node delete w1", false)]
+    {
+        let shape = Shape { kubeadm: false, control_planes: 3, default_policy: false };
+        let mut play = Play::new(site, &Sequence(shape, Vec::new()));
+        let (w1, fault) = (name_machine("w1"), Fault::AtStep("suspend-after".to_owned(), 2));
+        let uid = play.world.nodes[&w1].uid.clone();
+        play.run(request).unwrap();
+        let mut apply = play.start_job(APPLY, &play.config, Some(&fault));
+        assert!(play.take_turn(&mut apply).unwrap().is_none());
+        assert!(play.world.nodes[&w1].unschedulable.is_some());
+        play.site.move_to(elsewhere);
+        assert_eq!(play.run(&format!("{request} --cancel")).unwrap().code, Some(0));
+        assert_eq!(play.take_turn(&mut apply).unwrap().unwrap().code, Some(0));
+        let node = &play.world.nodes[&w1];
+        assert_eq!((&node.uid, node.unschedulable), (&uid, None));
+    }
 }

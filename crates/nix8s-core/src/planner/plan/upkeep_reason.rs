@@ -5,6 +5,7 @@ macro_rules! add_upkeep_reasons {
     ($($rows:tt)*) => { sentences! { $($rows)*
 
     // Requests.
+    [AsAsked] RequestHasEnded { name: MachineName, noun: String } "the {noun} of {name} was cancelled or changed after the plan was made";
     [AsAsked] RequestIsFromElsewhere { name: MachineName, noun: String, author: String, command: String }
         "{author} has requested the {noun} of {name} with another state directory. To approve the erasure here, run `{command}`";
     [AsAsked] RequestIsPostponed { name: MachineName, noun: String } "the {noun} of {name} stays pending while the machine is paused or skipped";
