@@ -16,13 +16,7 @@ pub(crate) use about::StepKey;
 pub use cause::Cause;
 pub use cause::ResolvedBy;
 pub use failure_class::FailureClass;
-pub use kind::Checks;
-pub use kind::EffectKind;
-pub use kind::Group;
-pub use kind::KindRow;
-pub use kind::Lane;
-pub use kind::OnStop;
-pub use kind::Workloads;
+pub use kind::*;
 pub use patch::MetadataPatch;
 use schemars::JsonSchema;
 use serde::Deserialize;
@@ -228,6 +222,11 @@ pub enum Effect {
     },
     /// Removes that taint from a machine that runs again.
     ReturnToService {
+        /// The machine.
+        machine: MachineName,
+    },
+    /// Cordons a paused machine again after a restore.
+    Pause {
         /// The machine.
         machine: MachineName,
     },

@@ -227,6 +227,11 @@ pub enum What {
         /// A digest of all machines that the command has selected. `None` withdraws the request.
         batch: Option<String>,
     },
+    /// `node drain` has paused a machine.
+    Paused {
+        /// The paused machine.
+        machine: MachineName,
+    },
     /// `nix8s rollback` was run.
     HoldBegan {
         /// The systems that the machines keep.
@@ -284,6 +289,7 @@ impl What {
             },
             Work::Reinstall { scope } => Self::Reinstall { machine, scope: Some(scope) },
             Work::Rebuild { action } => Self::Rebuild { machine, action },
+            Work::Pause => Self::Paused { machine },
             Work::Renew => Self::Renew { machine },
             Work::Reboot { batch } => Self::Reboot { machine, batch: Some(batch) },
         }
@@ -295,7 +301,9 @@ impl What {
             RequestKind::Remove => Self::Undeleted { machine },
             RequestKind::Reinstall => Self::Reinstall { machine, scope: None },
             RequestKind::Reboot => Self::Reboot { machine, batch: None },
-            RequestKind::Rebuild | RequestKind::Renew => Self::RequestCancelled { machine, kind },
+            RequestKind::Rebuild | RequestKind::Renew | RequestKind::Pause => {
+                Self::RequestCancelled { machine, kind }
+            }
         }
     }
 
@@ -308,6 +316,7 @@ impl What {
                 | Self::Reinstall { .. }
                 | Self::Rebuild { .. }
                 | Self::Renew { .. }
+                | Self::Paused { .. }
                 | Self::Reboot { .. }
                 | Self::RequestCancelled { .. }
         )

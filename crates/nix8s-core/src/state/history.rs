@@ -297,6 +297,7 @@ impl History {
             What::Rebuild { machine, action } => {
                 self.open_request(machine, Work::Rebuild { action: *action }, event);
             }
+            What::Paused { machine } => self.open_request(machine, Work::Pause, event),
             What::Renew { machine } => self.open_request(machine, Work::Renew, event),
             What::Reinstall { machine, scope: Some(scope) } => {
                 self.open_request(machine, Work::Reinstall { scope: *scope }, event);

@@ -28,7 +28,7 @@ pub struct Request {
     pub subject: RequestSubject,
     /// Whether the request is still open, or how it has ended.
     pub state: RequestState,
-    /// Once the work has begun: the id of the boot to end, or of the new installation.
+    /// Once the work has begun: the id of the boot to end, or of the new installation. For a pause, the procedure that may have undone it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub begun: Option<String>,
     /// Whether the request was made on this computer.
@@ -62,6 +62,8 @@ pub enum Work {
         /// Identifies the selection of machines, so that repeating an interrupted command does not reboot a machine twice.
         batch: String,
     },
+    /// `node drain`. The Node has the pause itself, and the request brings the pause back after a restore.
+    Pause,
 }
 
 /// How a member is removed.
@@ -115,6 +117,8 @@ pub enum VoidReason {
     Removed,
     /// Another request has taken the place of this request.
     Superseded,
+    /// The Node of a paused machine was uncordoned without nix8s.
+    Uncordoned,
     /// The shared record no longer has this request of an earlier release, and does not say why.
     EndedElsewhere,
 }
@@ -129,6 +133,7 @@ pub enum RequestKind {
     Rebuild,
     Renew,
     Reboot,
+    Pause,
 }
 
 /// The facts about one kind of request.
@@ -154,6 +159,7 @@ impl RequestKind {
             Self::Rebuild => ("rebuild", false, false, &[]),
             Self::Renew => ("certificate renewal", false, false, &[]),
             Self::Reboot => ("reboot", false, false, &[]),
+            Self::Pause => ("pause", false, false, &[]),
         };
         RequestRow { noun, erases, is_destructive, yields_to }
     }
@@ -168,6 +174,7 @@ impl Work {
             Self::Rebuild { .. } => RequestKind::Rebuild,
             Self::Renew => RequestKind::Renew,
             Self::Reboot { .. } => RequestKind::Reboot,
+            Self::Pause => RequestKind::Pause,
         }
     }
 }
@@ -225,6 +232,7 @@ impl Request {
             Work::Rebuild { .. } => "node rebuild",
             Work::Renew => return "nix8s certs renew".to_owned(),
             Work::Reboot { .. } => "reboot",
+            Work::Pause => "node drain",
         };
         format!("nix8s {command} {}", self.subject.machine)
     }
@@ -236,6 +244,7 @@ impl std::fmt::Display for VoidReason {
             Self::OtherCluster => "the cluster was destroyed or created again",
             Self::OtherInstallation => "the machine has another installation now",
             Self::Removed => "the machine was removed",
+            Self::Uncordoned => "its Node was uncordoned",
             Self::Superseded => "another request has taken its place",
             Self::EndedElsewhere => "another computer has completed, cancelled or overwritten the request",
         })

@@ -395,6 +395,7 @@ async fn run_effect(world: &World, effect: &Effect, hold: &mut ObstacleReporter)
         Effect::CheckPower { machine, uuid } => {
             out_of_service::check_power(world, machine, uuid.as_deref()).await
         }
+        Effect::Pause { machine } => pods::mark_paused(world, machine).await,
         Effect::ReturnToService { machine } => out_of_service::return_to_service(world, machine).await,
         Effect::UpgradeComponents { machine, system, version, apply } => {
             system::upgrade_components(world, machine, system, version, *apply).await

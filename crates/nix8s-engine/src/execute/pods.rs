@@ -82,6 +82,12 @@ pub enum PauseError {
     Drain(Failure),
 }
 
+/// Cordons a node, and notes on the Node that the machine is paused.
+pub async fn mark_paused(world: &World, name: &MachineName) -> StepResult {
+    let cordoned = world.call_api(API_REQUEST_TIMEOUT, world.ports.kube.set_paused(name, true)).await;
+    cordoned.map(|()| None).map_err(|e| from_kube("cordoning", &e))
+}
+
 /// Cordons a node in the user's name, then evicts its pods within their budgets. If the drain times out, the node stays
 /// cordoned. `held` receives the obstacle of the drain.
 ///
@@ -93,8 +99,7 @@ pub async fn pause_node(
     timeout: Duration,
     mut held: impl FnMut(&str),
 ) -> Result<Option<String>, PauseError> {
-    let cordoned = world.call_api(API_REQUEST_TIMEOUT, world.ports.kube.set_paused(name, true)).await;
-    cordoned.map_err(|e| PauseError::Cordon(from_kube("cordoning", &e)))?;
+    mark_paused(world, name).await.map_err(PauseError::Cordon)?;
     let (says, mut blocked_steps) = blocked::channel();
     let mut hold = ObstacleReporter::new(0, says);
     let drain = Drain { timeout, delete: &BTreeSet::new() };

@@ -15,6 +15,7 @@ use nix8s_core::state::observed::Os;
 use nix8s_core::state::observed::Probe;
 use nix8s_core::state::observed::SshReachability;
 use nix8s_core::state::observed::is_healthy_voter;
+use nix8s_core::state::request::RequestKind;
 
 use crate::world::World;
 
@@ -48,6 +49,10 @@ pub fn detect_changes(world: &World, seen: &Observed) -> Vec<What> {
         }
         if let Some(node) = node {
             if marked {
+                // An earlier release, a killed `node drain` or a restore may have left a pause without a request.
+                if node.is_paused() && !history.removed && !history.has_request(RequestKind::Pause) {
+                    changes.push(What::Paused { machine: name.clone() });
+                }
                 detect_join(
                     world.cluster.machines.get(name).map(|m| &**m),
                     name,

@@ -7,6 +7,7 @@ use nix8s_core::state::observed::Observed;
 use nix8s_core::state::request::Request;
 use nix8s_core::state::request::RequestState;
 use nix8s_core::state::request::VoidReason;
+use nix8s_core::state::request::Work;
 
 use crate::progress::Observer;
 use crate::progress::Progress;
@@ -53,6 +54,10 @@ pub(super) fn report_void_requests(
 
 /// Finds what only an observation shows. The history does not record the installations of other clusters.
 fn find_void_reason(world: &World, seen: &Observed, request: &Request) -> Option<VoidReason> {
+    if request.work == Work::Pause {
+        let node = seen.api.as_option()?.nodes.get(&request.subject.machine)?;
+        return (!node.is_paused() && request.begun.is_none()).then_some(VoidReason::Uncordoned);
+    }
     let mark = seen.machines.get(&request.subject.machine)?.probe.as_ref()?.mark.as_ref()?;
     let is_other = request.subject.installation.is_some() && mark.cluster != world.cluster.name.as_str();
     (request.work.kind().row().erases && is_other).then_some(VoidReason::OtherInstallation)

@@ -55,10 +55,17 @@ pub fn record_request(store: &dyn Store, name: &str, author: &str, whats: &[What
     }
     let submission = Submission { author: author.to_owned(), events: whats.to_vec(), paths: Vec::new() };
     store.write(&layout::request_path(name), &serde_json::to_vec(&submission)?)?;
-    // A removal approves nothing, so the service need not start its loop again.
-    let is_removal =
-        whats.iter().all(|what| matches!(what, What::MarkedDelete { .. } | What::Undeleted { .. }));
-    store.write(if is_removal { layout::WAKE } else { layout::WAKE_FOR_REQUEST }, b"")
+    // These events approve nothing, so the service need not start its loop again.
+    let is_plain = whats.iter().all(|what| {
+        matches!(
+            what,
+            What::MarkedDelete { .. }
+                | What::Undeleted { .. }
+                | What::Paused { .. }
+                | What::RequestCancelled { .. }
+        )
+    });
+    store.write(if is_plain { layout::WAKE } else { layout::WAKE_FOR_REQUEST }, b"")
 }
 
 /// Converts all files into events. If nix8s is killed before it has removed a file, the next run repeats the conversion.

@@ -10,6 +10,7 @@ use nix8s_core::secret::Secret;
 use nix8s_core::secret::backup;
 use nix8s_core::secret::backup::LastBackup;
 use nix8s_core::secret::backup::Manifest;
+use nix8s_core::state::observed::PAUSED_ANNOTATION;
 use nix8s_core::state::observed::SecretsKey;
 use serde::Deserialize;
 use serde::Serialize;
@@ -36,6 +37,8 @@ pub struct Backup {
     /// Whether the archive opens, but etcd cannot restore it.
     pub is_damaged: bool,
     nodes: BTreeSet<MachineName>,
+    #[serde(default)]
+    paused: BTreeSet<MachineName>,
     objects: BTreeMap<String, serde_json::Value>,
     platforms: BTreeMap<String, String>,
     /// The time from which the pod network of the backed-up cluster works.
@@ -77,6 +80,7 @@ impl World {
             etcd,
             is_damaged: false,
             nodes: self.nodes.keys().cloned().collect(),
+            paused: self.list_paused_nodes(),
             objects: self.common.objects.clone(),
             platforms: self.common.platforms.clone(),
             connected: self.common.connected,
@@ -88,6 +92,14 @@ impl World {
         backups.last_mut()
     }
 
+    fn list_paused_nodes(&self) -> BTreeSet<MachineName> {
+        self.nodes
+            .iter()
+            .filter(|(_, node)| node.annotations.contains_key(PAUSED_ANNOTATION))
+            .map(|(name, _)| name.clone())
+            .collect()
+    }
+
     /// The backup with this name.
     pub fn find_backup(&self, name: &str) -> Option<&Backup> {
         self.common.backups.iter().rev().find(|backup| backup.name == name)
@@ -95,7 +107,7 @@ impl World {
 
     /// Starts the cluster of a backup, with this machine as the only etcd member. Nodes that were deleted since the backup do not return.
     pub fn restore_backup(&mut self, name: &MachineName, backup: Backup) {
-        let Backup { etcd, nodes, objects, platforms, connected, .. } = backup;
+        let Backup { etcd, nodes, paused, objects, platforms, connected, .. } = backup;
         let role_file = match self.fleet.distribution {
             Distribution::K3s => Some("write-kubeconfig-mode: \"0600\"\n"),
             Distribution::K0s => Some("stay"),
@@ -126,6 +138,12 @@ impl World {
         for later in self.nodes.keys().filter(|node| !nodes.contains(*node)).cloned().collect::<Vec<_>>() {
             self.remove_node(&later);
             self.lose_pods(&later);
+        }
+        for later in self.list_paused_nodes().difference(&paused) {
+            if let Some(node) = self.node_mut(later) {
+                node.annotations.remove(PAUSED_ANNOTATION);
+                node.unschedulable = None;
+            }
         }
         self.make_only_member(name);
         self.start_kubernetes(name);

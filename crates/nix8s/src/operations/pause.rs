@@ -6,6 +6,8 @@ use nix8s_core::model::MachineName;
 use nix8s_core::state::event::Failure;
 use nix8s_core::state::observed::ObservedApi;
 use nix8s_core::state::observed::SshReachability;
+use nix8s_core::state::request::RequestKind;
+use nix8s_core::state::request::Work;
 use nix8s_engine::execute;
 use nix8s_engine::execute::PauseError;
 use nix8s_engine::observe::inspect_machine;
@@ -14,8 +16,12 @@ use nix8s_engine::state::overview;
 use nix8s_engine::world::API_REQUEST_TIMEOUT;
 use nix8s_engine::world::World;
 
+use super::requests::cancel_requests;
+use super::requests::open_requests;
+use crate::catch_up;
 use crate::cluster::OpenCluster;
 use crate::context::Cx;
+use crate::context::known_clusters::RecordedMachine;
 use crate::context::project::ConfiguredMachine;
 use crate::context::state_dir;
 use crate::error::CliError;
@@ -29,13 +35,17 @@ pub fn drain_machine(
 ) -> Result<(Option<String>, Option<ObservedApi>), CliError> {
     let name = &found.machine.name;
     super::refusal::ensure_no_procedure_is_unfinished(cx, &found.cluster)?;
-    run_in_world(cx, found, async |world| {
+    let (drained, api) = run_in_world(cx, found, async |world| {
         let held = |why: &str| cx.out.print_message(&format!("{name}: {why}"));
-        let note = execute::pause_node(world, name, timeout, held)
-            .await
-            .map_err(|failure| explain_failed_drain(name, failure))?;
-        Ok((note, world.call_api(API_REQUEST_TIMEOUT, world.ports.kube.inspect()).await.ok()))
-    })
+        match execute::pause_node(world, name, timeout, held).await {
+            Err(failure @ PauseError::Cordon(_)) => Err(explain_failed_drain(name, failure)),
+            drained => {
+                Ok((drained, world.call_api(API_REQUEST_TIMEOUT, world.ports.kube.inspect()).await.ok()))
+            }
+        }
+    })?;
+    update_request(cx, name, |found| open_requests(cx, found, "node drain", &Work::Pause));
+    Ok((drained.map_err(|failure| explain_failed_drain(name, failure))?, api))
 }
 
 /// Lets a paused machine accept pods again.
@@ -44,7 +54,9 @@ pub fn uncordon_machine(cx: &Cx<'_>, found: &ConfiguredMachine) -> Result<(), Cl
     run_in_world(cx, found, async |world| {
         let done = world.call_api(API_REQUEST_TIMEOUT, world.ports.kube.set_paused(name, false)).await;
         done.map_err(|error| explain_api_error(name, "could not be uncordoned", &error))
-    })
+    })?;
+    update_request(cx, name, |found| cancel_requests(cx, found, RequestKind::Pause).map(drop));
+    Ok(())
 }
 
 /// Taints the Node of a machine that the user knows to be off. Refuses if anything shows that the machine runs.
@@ -81,6 +93,19 @@ pub fn record_paused(cx: &Cx<'_>, found: &ConfiguredMachine, is_paused: bool) ->
     let Some(state) = state_dir::try_open_locked(cx, &found.cluster.name, "node")? else { return Ok(()) };
     overview::set_paused(&*state, &found.machine.name, is_paused)
         .map_err(|error| state_dir::explain_io_error(&state, error))
+}
+
+/// The Node has changed already, so a failure to record that only causes a warning.
+fn update_request(
+    cx: &Cx<'_>,
+    name: &MachineName,
+    update: impl FnOnce(&[RecordedMachine]) -> Result<(), CliError>,
+) {
+    if let Err(error) = catch_up::find_machine(cx, name.as_str()).and_then(|found| update(&[found])) {
+        cx.out.print_warning(&format!(
+            "only the Node {name} has this change, so a restore may undo it: {error}"
+        ));
+    }
 }
 
 /// Runs `work` on a cluster. A real cluster is not locked, because only a Node object changes, as with kubectl.

@@ -56,6 +56,7 @@ pub fn find_machine(what: &What) -> Option<&MachineName> {
         | What::Rebuild { machine, .. }
         | What::Reboot { machine, .. }
         | What::Renew { machine }
+        | What::Paused { machine }
         | What::RequestCancelled { machine, .. }
         | What::RequestVoid { machine, .. }
         | What::Reinstall { machine, .. } => Some(machine),
@@ -148,6 +149,7 @@ fn describe_event(what: &What, paint: Paint) -> String {
             format!("{} return to the systems of run {}", paint.cyan("request "), hold.run)
         }
         What::HoldEnded => format!("{} the configured systems apply again", paint.cyan("released")),
+        What::Paused { machine } => saw("request ", machine, "pause the machine"),
         What::Renew { machine } => saw("request ", machine, "renew its certificates"),
         What::Reinstall { machine, scope: None } => saw("request ", machine, "cancel the reinstallation"),
         What::RequestCancelled { machine, kind } => {

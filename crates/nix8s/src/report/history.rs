@@ -300,6 +300,7 @@ impl Run {
                 self.add_mark(event, "requested: return to earlier systems", News::Good);
             }
             What::HoldEnded => self.add_mark(event, "the configured systems apply again", News::Good),
+            What::Paused { .. } => self.add_mark(event, "requested: pause the machine", News::Good),
             What::Renew { .. } => self.add_mark(event, "requested: renew its certificates", News::Good),
             What::Reinstall { scope: Some(_), .. } => {
                 self.add_mark(event, "requested: erase and reinstall the machine", News::Good);

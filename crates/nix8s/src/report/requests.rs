@@ -36,6 +36,7 @@ fn describe_work(work: &Work) -> String {
         Work::Rebuild { action: Some(action) } => {
             format!("deploy the system again, with action {}", action.as_str())
         }
+        Work::Pause => "stay paused".to_owned(),
         Work::Renew => "renew the certificates".to_owned(),
         Work::Reboot { .. } => "reboot".to_owned(),
     }

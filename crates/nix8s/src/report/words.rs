@@ -103,6 +103,7 @@ pub fn describe_effect(effect: &Effect) -> String {
         Effect::Replicate { deployment, replicas } => {
             format!("run {deployment} on {replicas} machines, with a disruption budget")
         }
+        Effect::Pause { .. } => "cordon the paused machine again".to_owned(),
         Effect::ReturnToService { .. } => "remove the out-of-service taint".to_owned(),
         Effect::UpgradeComponents { version, .. } => {
             format!("upgrade the kubeadm components to {version}")

@@ -116,3 +116,13 @@ fn only_the_computer_of_the_author_erases_a_machine() {
     assert_eq!(run_and_collect(&project, "apply --yes", "/done/effect/install/machine"), ["prod-w1"]);
     assert_eq!(read_status(&project)["requests"], json!([]));
 }
+
+#[test]
+fn a_pause_survives_the_restore_of_an_earlier_backup() {
+    let project = install_and_run("backup now; node drain w1");
+    run_elsewhere(&project, "restore prod --from newest --confirm prod");
+    assert!(run_and_collect(&project, "apply --yes", "/request-void").is_empty());
+    assert_eq!(read_status(&project)["machines"]["prod-w1"]["cordoned"], true);
+    run(&project, "node drain w1 --cancel", 0);
+    assert_eq!(read_status(&project)["requests"], json!([]));
+}

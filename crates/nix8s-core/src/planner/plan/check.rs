@@ -197,6 +197,7 @@ impl<'a> Check<'a> {
             | EffectKind::ReleaseAddress
             | EffectKind::CheckPower
             | EffectKind::ReturnToService
+            | EffectKind::Pause
             | EffectKind::Replicate
             | EffectKind::ShareSecretsKey
             | EffectKind::EncryptSecrets

@@ -97,6 +97,7 @@ sentences! {
     SecretsMayBePlain "`secrets.encryptionAtRest` is on, and etcd may have Secrets from before";
     DataDiskIsBlank "it is in `install.disks.data`, and blank";
     HasOneNode "only one node can run it";
+    WasPaused "the machine was paused before etcd was restarted";
     RunsAgain "the machine runs again";
     PodsMayReturn "the node can accept pods again";
     HealthChecks "after every change";

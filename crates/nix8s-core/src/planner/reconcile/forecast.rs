@@ -43,6 +43,7 @@ use crate::state::observed::ObservedApi;
 use crate::state::observed::ObservedMachine;
 use crate::state::observed::ObservedNode;
 use crate::state::observed::Os;
+use crate::state::observed::PAUSED_ANNOTATION;
 use crate::state::observed::Probe;
 use crate::state::observed::SshReachability;
 use crate::state::observed::System;
@@ -193,6 +194,10 @@ fn assume_effect(cluster: &Cluster, seen: &mut Observed, effect: &Effect, now: T
         Effect::ReturnToService { machine } => {
             change_node(seen, machine, |node| node.taints.retain(|taint| taint != OUT_OF_SERVICE_TAINT));
         }
+        Effect::Pause { machine } => change_node(seen, machine, |node| {
+            node.cordon = Cordon::Foreign;
+            node.annotations.insert(PAUSED_ANNOTATION.to_owned(), "true".to_owned());
+        }),
         Effect::Cordon { machine } => change_node(seen, machine, |node| node.cordon = Cordon::Managed),
         Effect::Uncordon { machine } => change_node(seen, machine, |node| node.cordon = Cordon::None),
         Effect::UpgradeComponents { machine, version, apply, .. } => {

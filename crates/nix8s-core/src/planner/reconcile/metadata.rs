@@ -31,6 +31,12 @@ pub(super) fn plan(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>) {
     let mut last: Option<(&Arc<NodeMeta>, String)> = None;
     for view in cx.views.values() {
         let (Some(machine), NodeState::Present(node)) = (view.machine, view.node) else { continue };
+        if view.situation == Situation::Paused
+            && view.history.may_have_lost_pause()
+            && cx.is_selected(view.name)
+        {
+            out.add_step(Risk::None, Effect::Pause { machine: view.name.clone() }, Purpose::WasPaused);
+        }
         if matches!(
             view.situation,
             Situation::Leave

@@ -51,7 +51,9 @@ fn report_open_requests(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>) {
         return;
     }
     for view in cx.views.values().filter(|view| cx.is_selected(view.name)) {
-        for request in &view.history.requests {
+        for request in
+            view.history.requests.iter().filter(|request| request.work.kind() != RequestKind::Pause)
+        {
             let (name, noun, command) =
                 (view.name.clone(), request.work.kind().row().noun.to_owned(), request.format_command());
             let reason = if !request.counts_here() {

@@ -215,7 +215,7 @@ fn is_incidental(saved: &SavedCluster, step: &Step) -> bool {
         | Kind::UnwatchWorkloads
         | Kind::ReleaseAddress
         | Kind::CheckPower
-        | Kind::ReturnToService
+        | Kind::ReturnToService | Kind::Pause
         | Kind::Replicate
         | Kind::ShareSecretsKey
         | Kind::EncryptSecrets

@@ -260,6 +260,7 @@ kinds! {
     PowerCycle(machine)        "power-cycle"        "power-cycle"                Free    Interrupt Restart Finish  Other   []             []             []            [];
     CheckPower(machine)        "check-power"        "check the power of"         Free    Keep      Lease   Abandon Other   []             []             []            [];
     ReturnToService(machine)   "return-to-service"  "return to service"          Free    Keep      Lease   Finish  Other   []             []             []            [];
+    Pause(machine)             "pause"              "pause"                      Free    Keep      Lease   Finish  Other   []             []             []            [];
     Procedure(machine)         "procedure"          "procedure"                  Free    Keep      Lease   Abandon Other   []             []             []            [];
 }
 

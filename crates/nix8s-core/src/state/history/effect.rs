@@ -21,6 +21,7 @@ use crate::state::effect::EffectKind;
 use crate::state::event::Failure;
 use crate::state::request::RemovalMode;
 use crate::state::request::VoidReason;
+use crate::state::request::Work;
 
 impl History {
     pub(super) fn record_failure(&mut self, effect: &Effect, failure: &Failure, at: Timestamp) {
@@ -172,6 +173,7 @@ impl History {
             | Effect::UnwatchWorkloads { .. }
             | Effect::ReleaseAddress { .. }
             | Effect::ReturnToService { .. }
+            | Effect::Pause { .. }
             | Effect::Replicate { .. }
             | Effect::ShareSecretsKey { .. }
             | Effect::EncryptSecrets { .. }
@@ -237,6 +239,10 @@ impl History {
                 let history = self.machine_mut(machine);
                 history.joined = Some(Joined { role: *role, uid: None, at });
                 history.joining = false;
+            }
+            Effect::Pause { machine } => {
+                let all = self.machine_mut(machine).requests.iter_mut();
+                all.filter(|request| request.work == Work::Pause).for_each(|request| request.begun = None);
             }
             Effect::BackUp { .. } => self.has_backed_up = true,
             Effect::BeginShutdown => self.is_shut_down = true,

@@ -80,7 +80,7 @@ pub(super) fn export_flags(machine: &MachineHistory) -> (Removal, Upkeep) {
             Work::Rebuild { action } => (upkeep.rebuild, upkeep.rebuild_by) = (true, action),
             Work::Renew => upkeep.renew = true,
             Work::Reboot { batch } => upkeep.reboot = Some(RebootFlag { batch, boot: request.begun.clone() }),
-            Work::Reinstall { .. } => {}
+            Work::Reinstall { .. } | Work::Pause => {}
         }
     }
     (removal, upkeep)

@@ -61,6 +61,11 @@ impl MachineHistory {
         Some(scope)
     }
 
+    /// Whether a restore or a recovery may have replaced the Node on which the machine's pause was noted.
+    pub fn may_have_lost_pause(&self) -> bool {
+        self.find_request(RequestKind::Pause).is_some_and(|request| request.begun.is_some())
+    }
+
     /// The id in the machine's identity mark. A machine from the state of another tool has only a placeholder until it is observed.
     fn find_installation(&self) -> Option<&String> {
         self.provisioned.as_ref().filter(|it| it.uuid.is_some()).map(|it| &it.installation)
@@ -98,7 +103,7 @@ impl History {
         match kind {
             RequestKind::Renew => drop(machine.failures.remove(&EffectKind::Restart)),
             RequestKind::Reboot => drop(machine.failures.remove(&EffectKind::Reboot)),
-            RequestKind::Remove | RequestKind::Reinstall | RequestKind::Rebuild => {}
+            RequestKind::Remove | RequestKind::Reinstall | RequestKind::Rebuild | RequestKind::Pause => {}
         }
         self.review_requests(name);
     }
@@ -157,6 +162,16 @@ impl History {
 
     /// Notes the start of a step whose result a later observation may have to recognise.
     pub(super) fn begin_requested_work(&mut self, effect: &Effect) {
+        if let Effect::Procedure {
+            action: action @ (ProcedureAction::RestoreBackup | ProcedureAction::ResetEtcd),
+            ..
+        } = effect
+        {
+            let procedure = if *action == ProcedureAction::ResetEtcd { "recover" } else { "restore" };
+            let all = self.machines.values_mut().flat_map(|machine| &mut machine.requests);
+            all.filter(|request| request.work == Work::Pause)
+                .for_each(|request| request.begun = Some(procedure.to_owned()));
+        }
         let Some(machine) = effect.machine().and_then(|name| self.machines.get_mut(name)) else { return };
         for request in &mut machine.requests {
             match (&request.work, effect) {
@@ -176,7 +191,7 @@ impl History {
         let Some(name) = effect.machine() else { return };
         let is_returning = self.is_returning_to_earlier_systems;
         let is_completed = |request: &Request| match request.work.kind() {
-            RequestKind::Remove => effect.kind() == EffectKind::Forget,
+            RequestKind::Remove | RequestKind::Pause => effect.kind() == EffectKind::Forget,
             // The new identity mark completes this request, also if the step's result was lost.
             RequestKind::Reinstall => false,
             RequestKind::Rebuild => {

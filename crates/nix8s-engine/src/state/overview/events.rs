@@ -156,6 +156,7 @@ impl Overview {
             | What::Rebuild { .. }
             | What::Reinstall { .. }
             | What::Renew { .. }
+            | What::Paused { .. }
             | What::RequestCancelled { .. }
             | What::RequestVoid { .. }
             | What::LeftBehind { .. }

@@ -87,7 +87,7 @@ pub fn run(cx: &Cx<'_>, args: &ShowArgs) -> Result<Exit, CliError> {
             Work::Remove { .. } => marked = true,
             Work::Rebuild { action } => rebuild = Some(action),
             Work::Reinstall { scope } => reinstall = Some(scope),
-            Work::Renew | Work::Reboot { .. } => {}
+            Work::Renew | Work::Pause | Work::Reboot { .. } => {}
         }
     }
     let is_about_others = |event: &Event| event::find_machine(&event.what) != Some(&found.machine);

@@ -17,7 +17,6 @@ use crate::state::observed::DiskSurvey;
 use crate::state::observed::Known;
 use crate::state::observed::LayoutChange;
 use crate::state::observed::NodeState;
-use crate::state::observed::ObservedNode;
 use crate::state::observed::Os;
 use crate::state::observed::Probe;
 use crate::state::observed::SshReachability;
@@ -252,7 +251,7 @@ impl<'a> MachineFacts<'a> {
 
     /// Whether the user paused the machine.
     pub fn is_paused(&self) -> bool {
-        self.node.is_seen_as(ObservedNode::is_paused)
+        self.node.is_seen_as(|node| node.is_paused() || self.history.may_have_lost_pause())
     }
 
     /// Whether the machine cannot run pods now, because its Node is not Ready or is cordoned, or its kubelet has stopped.
