@@ -63,6 +63,9 @@ pub struct Approval {
     /// The machines in `erase` that only `node reinstall` has named. Their approval ends with that request.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub erase_by_request: BTreeSet<MachineName>,
+    /// The machines in `erase` that the operator has approved because they were unused. Their approval ends if they get Kubernetes.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub erase_if_unused: BTreeSet<MachineName>,
     /// Whether machines that were never provisioned may be erased, unless they have Kubernetes (`--erase all-new`).
     pub erase_all_new: bool,
     /// New machines whose disks the plan may offer to erase, as long as they show no sign of belonging to a cluster. The user must

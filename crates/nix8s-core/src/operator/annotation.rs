@@ -116,7 +116,10 @@ pub fn grant_unattended(
         let is_new =
             history.machines.get(name).is_none_or(|it| it.provisioned.is_none() && it.joined.is_none());
         if is_new && cluster.machines.get(name).is_some_and(|it| it.provisioner.uses_nixos_anywhere()) {
-            approval.erase.entry(name.clone()).or_insert(EraseScope::Foreign);
+            if !approval.erase.contains_key(name) {
+                approval.erase.insert(name.clone(), EraseScope::Foreign);
+                approval.erase_if_unused.insert(name.clone());
+            }
             approval.approved.insert(name.clone(), Risk::Erases);
         }
     }

@@ -8,6 +8,7 @@ use nix8s_core::model::EraseScope;
 use nix8s_core::model::Provisioner;
 use nix8s_core::model::hardware::Disk;
 use nix8s_core::model::hardware::DiskContent;
+use nix8s_core::operator::annotation::grant_unattended;
 use nix8s_core::planner::plan::Purpose;
 use nix8s_core::planner::plan::Remedy;
 use nix8s_core::planner::plan::list_violations;
@@ -187,6 +188,12 @@ fn a_machine_with_any_sign_of_kubernetes_is_not_new() {
             world.approval.erase.insert(name("w1"), EraseScope::Foreign);
             let install = world.plan().steps.into_iter().find(|step| step.id == "install:w1").unwrap();
             assert!(matches!(install.purpose, Purpose::EraseEndsKubernetes { .. }));
+
+            // The operator has seen the machine before it had Kubernetes.
+            world.approval.erase.clear();
+            grant_unattended(&mut world.approval, &world.cluster, &world.seen.history, &[name("w1")].into());
+            assert!(world.approval.erase.contains_key(&name("w1")));
+            assert!(world.plan().steps.iter().all(|step| step.id != "install:w1"));
         }
     }
 }

@@ -80,7 +80,10 @@ impl<'a> Facts<'a> {
     /// used up.
     pub fn approved_erase_scope(&self, name: &MachineName) -> Option<EraseScope> {
         let used = self.seen.history.installed.contains(name);
-        self.approval.erase.get(name).copied().filter(|_| !used)
+        let find_probe = || self.seen.machines.get(name)?.probe.as_ref();
+        let is_outdated = self.approval.erase_if_unused.contains(name)
+            && find_probe().is_some_and(|probe| probe.kubelet || probe.datastore || probe.distribution_state);
+        self.approval.erase.get(name).copied().filter(|_| !used && !is_outdated)
     }
 
     /// When a step that has failed `count` times in a row may be retried on this machine; `None`: now.
