@@ -50,7 +50,7 @@ pub fn keep_claims_of_a_stateful_set(lab: &Lab) {
     let claim = install("1Gi");
     assert_eq!(install("2Gi"), claim, "after a replacement");
 
-    apply("wait: false, values: { pods: 0, size: 2Gi }", 1);
+    apply("wait: false, values: { pods: 0, size: 2Gi }", 4);
     let plan = json(lab, &["plan", "--lose-volumes", "logs/data-logs-0", "-o", "json"]);
     assert_eq!(plan["plans"][0]["impact"]["deletedClaims"][0], "logs/data-logs-0", "{plan}");
 
